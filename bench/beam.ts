@@ -13,9 +13,11 @@ const execute = promisify(execFile);
 
 /** Returns why the BEAM cannot be measured, or null if it can. */
 export function missingBeam(): string | null {
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  const isThere = ['erl', 'erlc'].every((program) => folders.some((folder) => existsSync(join(folder, program))));
-  return isThere ? null : 'no erl and erlc in the PATH; install Erlang/OTP to compare with the BEAM';
+  const directories = (process.env['PATH'] ?? '').split(delimiter);
+  const isInstalled = ['erl', 'erlc'].every((program) =>
+    directories.some((directory) => existsSync(join(directory, program))),
+  );
+  return isInstalled ? null : 'no erl and erlc in the PATH; install Erlang/OTP to compare with the BEAM';
 }
 
 /**
@@ -47,17 +49,17 @@ export async function runErlang(
   call: string,
   { options, environment }: ErlangOptions,
 ): Promise<unknown> {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-'));
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-bench-'));
   try {
-    const file = join(folder, 'quorate_bench.erl');
+    const file = join(directory, 'quorate_bench.erl');
     await writeFile(file, source);
-    await execute('erlc', ['-Werror', '-o', folder, file]);
+    await execute('erlc', ['-Werror', '-o', directory, file]);
     const code = `io:format("~w~n", [quorate_bench:${call}]), halt().`;
-    const { stdout } = await execute('erl', [...options, '-noshell', '-pa', folder, '-eval', code], {
+    const { stdout } = await execute('erl', [...options, '-noshell', '-pa', directory, '-eval', code], {
       env: { ...process.env, ERL_CRASH_DUMP: '/dev/null', ...environment },
     });
     return JSON.parse(stdout) as unknown;
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }

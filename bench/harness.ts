@@ -82,12 +82,12 @@ function summarizeFigures(passes: readonly Samples[], units: BenchCase['figures'
 /** Returns null if one of the two variants did not run. */
 export function evaluateRatio(ratio: Ratio, samples: ReadonlyMap<string, readonly Samples[]>): RatioResult | null {
   const ours = samples.get(ratio.of) ?? [];
-  const anchors = samples.get(ratio.to) ?? [];
+  const baselines = samples.get(ratio.to) ?? [];
   const values: number[] = [];
   for (const [pass, own] of ours.entries()) {
     const value = medianOf(own[ratio.figure] ?? []);
-    const anchor = medianOf(anchors[pass]?.[ratio.toFigure ?? ratio.figure] ?? []);
-    if (Number.isFinite(value / anchor)) values.push(value / anchor);
+    const baseline = medianOf(baselines[pass]?.[ratio.toFigure ?? ratio.figure] ?? []);
+    if (Number.isFinite(value / baseline)) values.push(value / baseline);
   }
   return values.length === 0 ? null : { ...ratio, ...summarize(values) };
 }

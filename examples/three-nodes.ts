@@ -24,7 +24,7 @@ export async function onThreeNodes(main: string, work: Work): Promise<void> {
   const secret = randomUUID();
   const nodes = ['1', '2', '3'].map((one) => fork(fileURLToPath(main), [one, secret, join(directory, one)]));
   const ended = Promise.all(nodes.map((node) => once(node, 'exit')));
-  const done = nodes.map((node) => Promise.race([once(node, 'message'), ending(node)]));
+  const done = nodes.map((node) => Promise.race([once(node, 'message'), cleanExit(node)]));
   try {
     await Promise.all(done);
   } finally {
@@ -55,7 +55,7 @@ async function runNode(number: number, cookie: string, dataDir: string, work: Wo
 }
 
 /** Resolves if the node exits cleanly, for example after SIGTERM, and rejects otherwise. */
-async function ending(node: ChildProcess): Promise<void> {
+async function cleanExit(node: ChildProcess): Promise<void> {
   const [code] = (await once(node, 'exit')) as [number | null];
   if (code !== 0) throw new Error(`a node of the example exited early with code ${code}`);
 }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { HASHED_CHARACTERS_MAX } from '../runtime/internal.ts';
 
-function nameOf(key: string): string {
+function slotOf(key: string): string {
   return key.length <= HASHED_CHARACTERS_MAX ? key : `\uffff${createHash('sha256').update(key).digest('binary')}`;
 }
 
@@ -17,22 +17,22 @@ export class KeyMap<V> extends Map<string, V> {
   #long: Map<string, string> | null = null;
 
   override has(key: string): boolean {
-    return this.size > 0 && super.has(nameOf(key));
+    return this.size > 0 && super.has(slotOf(key));
   }
 
   override get(key: string): V | undefined {
-    return this.size > 0 ? super.get(nameOf(key)) : undefined;
+    return this.size > 0 ? super.get(slotOf(key)) : undefined;
   }
 
   override set(key: string, value: V): this {
-    const name = nameOf(key);
+    const name = slotOf(key);
     if (key.length > HASHED_CHARACTERS_MAX) (this.#long ??= new Map()).set(name, key);
     return super.set(name, value);
   }
 
   override delete(key: string): boolean {
     if (this.size === 0) return false;
-    const name = nameOf(key);
+    const name = slotOf(key);
     this.#long?.delete(name);
     return super.delete(name);
   }

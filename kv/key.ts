@@ -99,7 +99,7 @@ function tooLarge(root: string, bytes: number | string): Checked<never> {
 }
 
 /** A term up to this size cannot exceed the decoder's limits, so it needs no trial decoding. */
-const SURELY_READ_BYTES = 16 * 1024;
+const ALWAYS_DECODABLE_BYTES = 16 * 1024;
 
 /** Checks that readers will be able to decode the term. It throws the decoder's error if they will not. */
 function storable(
@@ -111,7 +111,7 @@ function storable(
   const bytes = encoded.length;
   if (bytes > VALUE_BYTES_MAX) return tooLarge(root, bytes);
   if (typeof given === 'object' && !ArrayBuffer.isView(given)) {
-    if (bytes > SURELY_READ_BYTES) decode(encoded);
+    if (bytes > ALWAYS_DECODABLE_BYTES) decode(encoded);
     if (hasTooManyPatterns(encoded))
       return invalid(
         root,
@@ -122,7 +122,7 @@ function storable(
 }
 
 /** Returns the checked value. @throws `invalid_value`, which names the operation and the path of the fault */
-export function accepted<T>(operation: string, result: Checked<T>): T {
+export function unwrapChecked<T>(operation: string, result: Checked<T>): T {
   if (result.ok) return result.value;
   const { path, message } = result;
   throw new StoreError('invalid_value', 'not-applied', `${operation}: ${message}`, { details: { path } });

@@ -9,7 +9,7 @@
  */
 
 /** The limit of `Admission.seen`. The oldest name is evicted first. */
-const REMEMBERED_MAX = 10_000;
+const SEEN_MAX = 10_000;
 
 export interface Admission {
   /** Cookies by node name, for nodes that do not use the default cookie. */
@@ -25,16 +25,16 @@ export function createAdmission(): Admission {
 }
 
 /** Sets the cookie for one node name. Null restores the default cookie. */
-export function noteCookie({ cookies }: Admission, name: string, cookie: string | null): void {
+export function setPeerCookie({ cookies }: Admission, name: string, cookie: string | null): void {
   if (cookie === null) cookies.delete(name);
   else cookies.set(name, cookie);
 }
 
 /** Records a successful handshake. If an Erlang node has taken over a quorate node's name, it may be dialed again. */
-export function noteProved({ seen }: Admission, name: string, isOurKind: boolean): void {
+export function recordAuthenticated({ seen }: Admission, name: string, isQuorateNode: boolean): void {
   seen.delete(name);
-  if (isOurKind) seen.add(name);
-  if (seen.size <= REMEMBERED_MAX) return;
+  if (isQuorateNode) seen.add(name);
+  if (seen.size <= SEEN_MAX) return;
   for (const oldest of seen) return void seen.delete(oldest);
 }
 

@@ -5,7 +5,7 @@
  */
 import { randomFillSync, randomInt } from 'node:crypto';
 import { monitorEventLoopDelay, performance, type IntervalHistogram } from 'node:perf_hooks';
-import type { Folder } from './files.ts';
+import type { Directory } from './files.ts';
 
 /** A timer that was started with `Env.setTimer`. */
 export interface TimerHandle {
@@ -38,13 +38,13 @@ export interface Env {
    */
   endOfTurn(fn: () => void): void;
   /** Opens the directory at `path` for durable storage. Default: the real file system. */
-  readonly folder?: (path: string) => Folder;
+  readonly directory?: (path: string) => Directory;
   /** The number of CPU cores. Default: that of the machine. */
   readonly processors?: number;
 }
 
 /** Returns a function that reports this thread's event loop utilization (0 to 1) since its previous call. */
-export function measureUtilisation(): () => number {
+export function measureUtilization(): () => number {
   let before = performance.eventLoopUtilization();
   return () => {
     const now = performance.eventLoopUtilization();
@@ -110,7 +110,7 @@ export function refuseNextTurn(env: Env, error: unknown): Promise<never> {
  * Starts a timeout for a response from another party. It runs as two consecutive halves, so a pause of this thread uses
  * up at most one half and the response still has time to be read.
  */
-export function setPatience(env: Env, delayMs: number, fn: () => void): TimerHandle {
+export function setResponseTimeout(env: Env, delayMs: number, fn: () => void): TimerHandle {
   let timer = env.setTimer(delayMs / 2, () => (timer = env.setTimer(delayMs / 2, fn)));
   return { cancel: () => timer.cancel() };
 }
@@ -128,7 +128,7 @@ export function busyMs(): number {
 }
 
 /** The sampling interval for event loop delay. Each sample wakes the thread, even if it is idle. */
-const LOOK_MS = 50;
+const SAMPLE_MS = 50;
 const NS_PER_MS = 1e6;
 /** Created on first use, because the histogram runs a timer. */
 let delays: IntervalHistogram | null = null;
@@ -138,12 +138,12 @@ let delays: IntervalHistogram | null = null;
  */
 export function takeLoopDelay(): number {
   if (delays === null) {
-    delays = monitorEventLoopDelay({ resolution: LOOK_MS });
+    delays = monitorEventLoopDelay({ resolution: SAMPLE_MS });
     delays.enable();
     return 0;
   }
   // The histogram records the whole time between samples, so the interval must be subtracted.
-  const longestMs = delays.count === 0 ? 0 : Math.max(0, delays.max / NS_PER_MS - LOOK_MS);
+  const longestMs = delays.count === 0 ? 0 : Math.max(0, delays.max / NS_PER_MS - SAMPLE_MS);
   delays.reset();
   return longestMs;
 }

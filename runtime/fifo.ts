@@ -28,7 +28,7 @@ export class Fifo<T> {
  * A queue whose items can also be deleted from the middle. Finding the first item of a plain Set is slow, because a new
  * iterator has to skip all deleted entries.
  */
-export class Line<T extends object> extends Set<T> {
+export class FifoSet<T extends object> extends Set<T> {
   /**
    * An iterator positioned after the first item. It retains the Set's old storage, so it is dropped when the Set
    * empties.

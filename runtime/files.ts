@@ -34,9 +34,9 @@ export interface ReadableFile {
  * A file system directory for durable data, as returned by `Env.directory`. The methods reject with the error codes of
  * `node:fs`, such as `ENOENT` and `ENOSPC`.
  */
-export interface Folder {
+export interface Directory {
   /** The path of the directory, for use in messages. */
-  readonly place: string;
+  readonly path: string;
   /** Lists the file names. The list is empty if the directory does not exist. */
   list(): Promise<readonly string[]>;
   /**
@@ -55,34 +55,34 @@ export interface Folder {
 }
 
 /** Opens a directory of the real file system. `now` is a monotonic clock in milliseconds. */
-export function openFolder(place: string, now: () => number): Folder {
+export function openDirectory(path: string, now: () => number): Directory {
   // A directory that disappears later is not created again, because new files are useless without the old ones.
   let isMade = false;
   return {
-    place,
+    path,
     async list() {
       try {
-        return await io.readdir(place);
+        return await io.readdir(path);
       } catch (error) {
         if (!hasCode(error, 'ENOENT')) throw error;
-        await assertNoDeadLink(place);
+        await assertNoDeadLink(path);
         return [];
       }
     },
     async create(name, isLog = false) {
-      if (!isMade) await makeFolder(place);
+      if (!isMade) await makeDirectory(path);
       isMade = true;
-      const file = join(place, name);
+      const file = join(path, name);
       return writing(file, await io.open(file, 'w', 0o600), isLog, now);
     },
     async open(name) {
       // This waits for a write that a killed thread may still have in progress on the I/O thread.
-      await io.access(join(place, name));
-      return reading(await open(join(place, name), 'r'));
+      await io.access(join(path, name));
+      return reading(await open(join(path, name), 'r'));
     },
-    rename: (from, to) => io.rename(join(place, from), join(place, to)),
-    remove: (name) => io.remove(join(place, name)),
-    sync: () => syncFolder(place),
+    rename: (from, to) => io.rename(join(path, from), join(path, to)),
+    remove: (name) => io.remove(join(path, name)),
+    sync: () => syncDirectory(path),
   };
 }
 
@@ -166,19 +166,19 @@ const unsynced = new Set<string>();
  * Creates the missing directories of the path, accessible only to their owner. It avoids the `recursive` option, which
  * loops forever below /proc on Node.js 20.
  */
-export async function makeFolder(path: string): Promise<void> {
-  if ((await isFolder(path)) && !unsynced.has(path)) return;
-  if (dirname(path) !== path) await makeFolder(dirname(path));
+export async function makeDirectory(path: string): Promise<void> {
+  if ((await isDirectory(path)) && !unsynced.has(path)) return;
+  if (dirname(path) !== path) await makeDirectory(dirname(path));
   try {
     await io.mkdir(path, 0o700);
   } catch (error) {
     await assertNoDeadLink(path);
     // Another process may have created it in the meantime.
-    if (!hasCode(error, 'EEXIST') || !(await isFolder(path))) throw error;
+    if (!hasCode(error, 'EEXIST') || !(await isDirectory(path))) throw error;
   }
   unsynced.add(path);
   // Its files are durable only if its own name is. A parent that cannot be read cannot be synced.
-  await syncFolder(dirname(path)).catch((error: unknown) => {
+  await syncDirectory(dirname(path)).catch((error: unknown) => {
     if (!hasCode(error, 'EACCES')) throw error;
   });
   unsynced.delete(path);
@@ -186,14 +186,14 @@ export async function makeFolder(path: string): Promise<void> {
 
 /** A dangling link may point to a volume that is not mounted yet, so it must not count as an empty directory. */
 async function assertNoDeadLink(path: string): Promise<void> {
-  if (dirname(path) === path || (await isFolder(path))) return;
+  if (dirname(path) === path || (await isDirectory(path))) return;
   const target = await io.readlink(path).catch(() => null);
   if (target !== null)
     throw new Error(`${path} is a link to ${target}, which is not a directory; mount it, or remove the link`);
   return assertNoDeadLink(dirname(path));
 }
 
-async function isFolder(path: string): Promise<boolean> {
+async function isDirectory(path: string): Promise<boolean> {
   try {
     return ((await io.stat(path)).mode & constants.S_IFMT) === constants.S_IFDIR;
   } catch (error) {
@@ -203,7 +203,7 @@ async function isFolder(path: string): Promise<boolean> {
 }
 
 /** Makes a directory's entries durable, on platforms that support it. */
-export async function syncFolder(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   let directory;
   try {
     directory = await io.open(path, 'r');

@@ -83,7 +83,7 @@ export type {
   TraceReport,
 } from './channels.ts';
 export type { Env, TimerHandle } from './env.ts';
-export type { Folder, ReadableFile, WritableFile } from './files.ts';
+export type { Directory, ReadableFile, WritableFile } from './files.ts';
 export type { ResolveNode } from './dist/node-directory.ts';
 export type { ErrorDetails } from './errors.ts';
 export type { Transport } from './transport/transport.ts';

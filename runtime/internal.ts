@@ -24,12 +24,12 @@ export {
   toPlainError,
   type PlainError,
 } from './errors.ts';
-export { Fifo, Line } from './fifo.ts';
-export { isFileAt, isOverQuota, makeFolder, openFolder, syncFolder } from './files.ts';
+export { Fifo, FifoSet } from './fifo.ts';
+export { isFileAt, isOverQuota, makeDirectory, openDirectory, syncDirectory } from './files.ts';
 export { io, type IoFile } from './io/io.ts';
 export { importHttp } from './imports.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';
-export { knownEvent, tellListeners } from './listeners.ts';
+export { knownEvent, notifyListeners } from './listeners.ts';
 export { error, info, logTextOf, warn, type EventOf, type LogTable } from './log-table.ts';
 export { formatLine, logLine, stderrLogger, writeLog, writeOrLose, type LogLine } from './log.ts';
 export { abortWith, onAbort, signalOption, withAnyOf } from './on-abort.ts';
@@ -44,12 +44,12 @@ export { copyInner, copyTerm, isSendable } from './term/copy.ts';
 export { describeValue, textOf } from './term/describe-value.ts';
 export { describeTerm, showSafely } from './term/describe.ts';
 export { equalTerms } from './term/equal.ts';
-export { givenReason, mayBeThreadEnd } from './term/exit-reason.ts';
+export { normalizeReason, mayBeThreadEnd } from './term/exit-reason.ts';
 export { addExplanation, explainReason, nameOf, type Explained, type Explanation } from './term/explain.ts';
 export { isPlain, kindOf } from './term/kind.ts';
 export { HASHED_CHARACTERS_MAX, shortened, termKey } from './term/map-keys.ts';
 export { NodeLocal } from './term/node-local.ts';
-export { makePid, nobodyOf, pidCount, pidThread, samePid } from './term/pid.ts';
+export { makePid, placeholderPid, pidCount, pidThread, samePid } from './term/pid.ts';
 export { sameRef } from './term/ref.ts';
 export { assertSendable } from './term/sendable.ts';
 export { tuple2, tuple3, tupleOf } from './term/tuple.ts';
@@ -68,10 +68,10 @@ export { decodeTerm, encodeTerm, hasTooManyPatterns, termToText, textToTerm } fr
 // Sockets and TLS
 export { tcpTransport } from './transport/tcp.ts';
 export {
-  BLOCKED_HERE,
-  EVERYWHERE,
+  LOCALLY_BLOCKED,
+  WILDCARD_HOSTS,
   isLoopback,
-  isOutOfHandles,
+  isOutOfDescriptors,
   type Address,
   type CloseReason,
   type Connection,
@@ -79,8 +79,8 @@ export {
 } from './transport/transport.ts';
 
 // Node names and discovery
-export { listenAfterFormer } from './dist/address-reuse.ts';
-export { isHeldUp } from './dist/epmd-client.ts';
+export { listenWhenFree } from './dist/address-reuse.ts';
+export { isUnresponsive } from './dist/epmd-client.ts';
 export { hostOf, parseNodeName } from './dist/node-name.ts';
 
 // Process internals, for behaviors and store servers
@@ -89,46 +89,53 @@ export {
   assertKnown,
   assertOptions,
   assertTimeout,
-  definedOf,
+  withoutUndefined,
   hasFields,
   type OptionNames,
 } from './process/assert-options.ts';
 export { currentSelf, isThenable, runAs, runOutside } from './process/context.ts';
-export { isCleanExit, type ServerFace } from './process/crash.ts';
+export { isCleanExit, type ServerInfo } from './process/crash.ts';
 export { createDeadError, ProcessError, reasonOf } from './process/exit.ts';
 export { unwrapSelf } from './process/targets.ts';
-export { assertAlive, givingWay, hurryTo, innerOf } from './process/internal-self.ts';
+export { assertAlive, withTurnBudget, flushTo, innerOf } from './process/internal-self.ts';
 export {
   aliasOf,
-  answeredBy,
+  requestRefOf,
   createDown,
   DOWN,
   GEN_CALL,
   GEN_CAST,
-  isAnswerTo,
+  isReplyTo,
   isCast,
   isFrom,
 } from './process/message.ts';
 export { reserveNames } from './process/names.ts';
-export { OF_REQUEST, type ProcessState, type Resident } from './process/process-state.ts';
-export { revived, truncateReason } from './process/reason-limit.ts';
+export { REQUEST_MONITOR, type ProcessState, type LocalProcess } from './process/process-state.ts';
+export { retriedOnNoproc, truncateReason } from './process/reason-limit.ts';
 export type { MailMark } from './process/receiver.ts';
 export { runProcess } from './process/run.ts';
 export type { Scheduler } from './process/scheduler.ts';
 export type { Timer } from './process/timers.ts';
-export { follower, keepFollowed, sendFollowed, setFollower, type Follower, type Step } from './process/tracing.ts';
+export {
+  traceHooks,
+  keepTraceContext,
+  sendTraced,
+  setTraceHooks,
+  type TraceHooks,
+  type TraceStep,
+} from './process/tracing.ts';
 
 // The node and its options
 export {
   findScheduler,
   hasStopped,
   noNode,
-  presentEnv,
+  currentEnv,
   runningScheduler,
   scheduler,
   withScheduler,
 } from './node/default.ts';
-export { assertFreeHandles, asSystemLimit } from './node/file-descriptors.ts';
+export { assertFreeDescriptors, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';

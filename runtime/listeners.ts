@@ -6,7 +6,7 @@ import { invalidArgument } from './invalid-argument.ts';
  * Calls all listeners of an event. An error thrown by a listener becomes an unhandled rejection, so it neither skips
  * the other listeners nor interrupts the library code that emits the event.
  */
-export function tellListeners<E extends object, K extends EventEmitter.EventNames<E>>(
+export function notifyListeners<E extends object, K extends EventEmitter.EventNames<E>>(
   events: EventEmitter<E>,
   event: K,
   ...args: EventEmitter.EventArgs<E, K>

@@ -16,15 +16,15 @@ export function onAbort(signal: AbortSignal | undefined, fn: () => void): () => 
   const all = waiting.get(signal) ?? new Set();
   if (all.size === 0) {
     waiting.set(signal, all);
-    signal.addEventListener('abort', tellAll, { once: true });
+    signal.addEventListener('abort', notifyAll, { once: true });
   }
   all.add(fn);
   return () => {
-    if (all.delete(fn) && all.size === 0) signal.removeEventListener('abort', tellAll);
+    if (all.delete(fn) && all.size === 0) signal.removeEventListener('abort', notifyAll);
   };
 }
 
-function tellAll(this: AbortSignal): void {
+function notifyAll(this: AbortSignal): void {
   const all = waiting.get(this) ?? [];
   waiting.delete(this);
   for (const fn of all) fn();

@@ -1,5 +1,5 @@
 /** Up to this many entries, deleting from the underlying Map is cheap. */
-const FEW = 32;
+const SMALL_SIZE_MAX = 32;
 
 /**
  * A map that stays fast when one key is repeatedly added and deleted among many others. V8's Map keeps deleted entries
@@ -37,7 +37,7 @@ export class SteadyMap<K, V extends object | boolean> {
   delete(key: K): boolean {
     if (!this.has(key)) return false;
     this.#size -= 1;
-    if (this.#entries.size <= FEW) return this.#entries.delete(key);
+    if (this.#entries.size <= SMALL_SIZE_MAX) return this.#entries.delete(key);
     this.#entries.set(key, undefined);
     if (this.#entries.size > 2 * this.#size)
       for (const [gone, value] of this.#entries) if (value === undefined) this.#entries.delete(gone);

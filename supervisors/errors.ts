@@ -189,7 +189,7 @@ const PARTS_MAX = 4;
 const CALLS: ReadonlySet<unknown> = new Set([nameAtom('gen_server'), nameAtom('gen_statem')]);
 
 /** The valid values of each flag. OTP's reasons contain only the invalid value. */
-const RIGHT_FLAGS: ReadonlyMap<string, string> = new Map([
+const FLAG_HINTS: ReadonlyMap<string, string> = new Map([
   ['invalid_strategy', "use 'oneForOne'; a Supervisor also accepts 'oneForAll', 'restForOne' and 'simpleOneForOne'"],
   ['invalid_intensity', 'intensity must be an integer >= 0'],
   ['invalid_period', 'periodMs must be a number of milliseconds > 0'],
@@ -204,7 +204,7 @@ const about = (what: string, why: Explained): Explained => ({ ...why, text: `${w
  * Explains the exit reason of a server or supervisor by unwrapping OTP terms such as `{shutdown,
  * {failed_to_start_child, Id, Why}}` down to the original cause.
  */
-const explainBehaviour: Explanation = (reason, explain) => {
+const explainBehavior: Explanation = (reason, explain) => {
   if (reason === TOO_MANY_RESTARTS) return 'its children were restarted more often than its intensity allows';
   if (Array.isArray(reason) && reason.length === 3 && CALLBACK.test(textOf(reason[1])))
     return `${nameOf(reason[0])} has no ${textOf(reason[1])}, but received ${describeValue(reason[2])}`;
@@ -224,7 +224,7 @@ const explainBehaviour: Explanation = (reason, explain) => {
   return undefined;
 };
 
-addExplanation(explainBehaviour);
+addExplanation(explainBehavior);
 
 /** Explains why a supervisor rejected the return value of its `init`. */
 function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
@@ -236,12 +236,12 @@ function explainRefusedInit(tag: unknown, why: unknown): string | undefined {
   if (isTagged(why, DUPLICATE_CHILD, 2)) return `there are two children with the id ${nameOf(why[1])}`;
   const what = tag === START_SPEC ? 'a child spec is invalid' : 'its flags are invalid';
   if (isTagged(why, UNKNOWN_FIELD, 2)) return `${what}: ${nameOf(why[1])}`;
-  const [word, ...found] = isTuple(why) ? why.slice(0, PARTS_MAX) : [why];
+  const [label, ...found] = isTuple(why) ? why.slice(0, PARTS_MAX) : [why];
   const text = [
-    nameOf(word).slice(0, ATOM_CHARACTERS_MAX).replaceAll('_', ' '),
+    nameOf(label).slice(0, ATOM_CHARACTERS_MAX).replaceAll('_', ' '),
     ...found.map((part) => describeValue(part)),
   ].join(' ');
   if (tag === START_SPEC) return `${what}: ${text}; call Supervisor.checkChildSpecs(children) for details`;
-  const right = RIGHT_FLAGS.get(nameOf(word));
-  return `${what}: ${text}${right === undefined ? '' : `; ${right}`}`;
+  const hint = FLAG_HINTS.get(nameOf(label));
+  return `${what}: ${text}${hint === undefined ? '' : `; ${hint}`}`;
 }

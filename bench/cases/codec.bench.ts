@@ -9,11 +9,11 @@ import { measureRate } from '../measure.ts';
 
 const BATCH = 5000;
 
-async function measureCodec(size: Size, value: unknown, thereAndBack: (value: unknown) => unknown): Promise<Samples> {
+async function measureCodec(size: Size, value: unknown, roundTrip: (value: unknown) => unknown): Promise<Samples> {
   const batch = size.of(BATCH, 10);
   let last: unknown;
   const rate = await measureRate(size, batch, () => {
-    for (let i = 0; i < batch; i++) last = thereAndBack(value);
+    for (let i = 0; i < batch; i++) last = roundTrip(value);
   });
   if (!Array.isArray(last) || last.length !== 3 || last[1] !== 42)
     throw new Error(`the decoded value is ${String(last)}`);

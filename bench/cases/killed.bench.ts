@@ -8,7 +8,7 @@ const WRITERS = 16;
 const BEFORE_MS = 2000;
 const AFTER_MS = 8000;
 /** A writer abandons a write after this long and continues with the next key. */
-const PATIENCE_MS = 1000;
+const WRITE_TIMEOUT_MS = 1000;
 
 async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Promise<Samples> {
   const store = await start();
@@ -19,7 +19,7 @@ async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Pro
     while (!isOver) {
       const key = `key ${next++}`;
       try {
-        await inTime(store.put(key, key));
+        await withTimeout(store.put(key, key));
         written.push(key);
         const nowMs = performance.now();
         if (isKilled) silenceMs = Math.max(silenceMs, nowMs - lastMs);
@@ -41,7 +41,7 @@ async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Pro
   let lost = 0;
   for (let i = 0; i < written.length; i += WRITERS) {
     const keys = written.slice(i, i + WRITERS);
-    const found = await Promise.all(keys.map((key) => getAtLast(store, key)));
+    const found = await Promise.all(keys.map((key) => getWithRetries(store, key)));
     lost += found.filter((value, j) => value !== keys[j]).length;
   }
   await store.stop();
@@ -49,21 +49,21 @@ async function driveKill(size: Size, start: () => Promise<ReplicatedStore>): Pro
 }
 
 /** Retries the read, because the store may not have a new leader yet. */
-async function getAtLast(store: Store, key: string): Promise<unknown> {
-  const deadline = performance.now() + 20 * PATIENCE_MS;
+async function getWithRetries(store: Store, key: string): Promise<unknown> {
+  const deadline = performance.now() + 20 * WRITE_TIMEOUT_MS;
   for (;;) {
     try {
       return await store.get(key);
     } catch (error) {
       if (performance.now() > deadline) throw error;
-      await pause(PATIENCE_MS / 20);
+      await pause(WRITE_TIMEOUT_MS / 20);
     }
   }
 }
 
-async function inTime(answer: Promise<void>): Promise<void> {
+async function withTimeout(answer: Promise<void>): Promise<void> {
   const timer = new AbortController();
-  const late = pause(PATIENCE_MS, undefined, { signal: timer.signal }).then(() => {
+  const late = pause(WRITE_TIMEOUT_MS, undefined, { signal: timer.signal }).then(() => {
     throw new Error('the write timed out');
   });
   try {

@@ -14,7 +14,7 @@ const USUAL_MS = 2000;
 
 /** Puts new keys while `shouldContinue` returns true, and resolves to their number. */
 async function putWhile(
-  goesOn: (count: number) => boolean,
+  shouldContinue: (count: number) => boolean,
   writers: number,
   prefix: string,
   value: string,
@@ -22,7 +22,7 @@ async function putWhile(
 ): Promise<number> {
   let count = 0;
   const write = async (): Promise<void> => {
-    while (goesOn(count)) {
+    while (shouldContinue(count)) {
       const result = await PaxosKV.put(`${prefix} ${count++}`, value, options?.());
       if (!result.ok) throw new Error(`put: ${result.message}`);
     }

@@ -7,7 +7,7 @@ import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { realEnv } from '../../runtime/internal.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
-import { createFolder } from '../load/folder.ts';
+import { createDirectory } from '../load/folder.ts';
 
 const STAGE = fileURLToPath(new URL('../../test/tooling/stage.js', import.meta.url));
 const STARTS = 15;
@@ -34,9 +34,9 @@ function programOf(library: string): string {
 }
 
 async function driveStarts(size: Size, threads: number): Promise<Samples> {
-  const folder = createFolder();
-  if (!size.smoke) execFileSync(process.execPath, [STAGE, folder]);
-  const program = join(folder, 'start.mjs');
+  const directory = createDirectory();
+  if (!size.smoke) execFileSync(process.execPath, [STAGE, directory]);
+  const program = join(directory, 'start.mjs');
   writeFileSync(program, programOf(size.smoke ? new URL('../../kv/index.js', import.meta.url).href : 'quorate'));
   // This only finds a free port. Each application then runs its own EPMD on it.
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
@@ -44,8 +44,8 @@ async function driveStarts(size: Size, threads: number): Promise<Samples> {
   const options = JSON.stringify({ ...ALONE, threads, epmd: { port: epmd.port } });
   const samples: Record<string, number[]> = {};
   for (let i = 0; i < size.of(STARTS, 1); i++) {
-    const said = execFileSync(process.execPath, [program, options], { encoding: 'utf8' });
-    for (const [figure, ms] of Object.entries(JSON.parse(said) as Record<string, number>))
+    const output = execFileSync(process.execPath, [program, options], { encoding: 'utf8' });
+    for (const [figure, ms] of Object.entries(JSON.parse(output) as Record<string, number>))
       (samples[figure] ??= []).push(ms * 1000);
   }
   return samples;

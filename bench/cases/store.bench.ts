@@ -17,7 +17,7 @@ import { startCopies } from '../load/copies.ts';
 import type { Request } from '../load/drive.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
-import { createFolder } from '../load/folder.ts';
+import { createDirectory } from '../load/folder.ts';
 import { driveLevels, LEVEL_FIGURES, levelRatios } from '../load/levels.ts';
 import { missingPostgres } from '../load/postgres.ts';
 import { DURABLE, missingRedis } from '../load/redis.ts';
@@ -104,7 +104,7 @@ export const storeCases: readonly BenchCase[] = [
     variants: [
       ours('quorate', drivePuts, DEFAULTS),
       ours('quorate, one thread', drivePuts, ONE_THREAD),
-      { name: 'floor', run: (size) => drivePuts(size, () => startCopies(createFolder())) },
+      { name: 'floor', run: (size) => drivePuts(size, () => startCopies(createDirectory())) },
       ...otherStores(drivePuts),
       ...singleServers(drivePuts),
       { name: 'redis, not durable', missing: missingRedis, run: (size) => drivePuts(size, () => startRedisStore([])) },

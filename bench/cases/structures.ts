@@ -3,7 +3,7 @@
  * in `n` if an operation takes constant time.
  */
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
-import { PartQueue } from '../../runtime/dist/part-queue.ts';
+import { FragmentQueue } from '../../runtime/dist/part-queue.ts';
 import { atom, isDown, register, unregister, type Pid, type Self } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { CountingServer } from '../load/counting-server.ts';
@@ -38,7 +38,7 @@ async function drain(self: Self, n: number): Promise<void> {
   for (let i = 0; i < n; i++) await self.receive();
 }
 
-const ofProcesses: Readonly<Record<string, Structure>> = {
+const processWorkloads: Readonly<Record<string, Structure>> = {
   processes: { n: 8000, run: (self, n) => endAll(self, spawnMany(self, n)) },
   names: {
     n: 8000,
@@ -80,7 +80,7 @@ const ofProcesses: Readonly<Record<string, Structure>> = {
   },
 };
 
-const ofMessages: Readonly<Record<string, Structure>> = {
+const messageWorkloads: Readonly<Record<string, Structure>> = {
   'a full mailbox': {
     n: 50_000,
     async run(self, n) {
@@ -146,10 +146,10 @@ const ofMessages: Readonly<Record<string, Structure>> = {
 };
 
 function sendInParts(n: number, senders: number): void {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   const control = new Uint8Array(20);
   const large = new Uint8Array(100_000);
-  const sink = { onPart: (): void => undefined, onSignal: (): void => undefined };
+  const sink = { onFragment: (): void => undefined, onSignal: (): void => undefined };
   for (let i = 0; i < n; i++) {
     const sender = `sender ${i % senders}`;
     for (let j = 0; j <= 50; j++) queue.admit({ control, payload: j === 0 ? large : null, sender });
@@ -157,19 +157,19 @@ function sendInParts(n: number, senders: number): void {
   while (!queue.idle) queue.round(sink);
 }
 
-const ofTerms: Readonly<Record<string, Structure>> = {
-  'elements of a list': { n: 50_000, run: (_, n) => travel(Array.from({ length: n }, (_item, i) => [i])) },
+const termWorkloads: Readonly<Record<string, Structure>> = {
+  'elements of a list': { n: 50_000, run: (_, n) => copyAndRecode(Array.from({ length: n }, (_item, i) => [i])) },
   'fields of an object': {
     n: 20_000,
-    run: (_, n) => travel(Object.fromEntries(Array.from({ length: n }, (_item, i) => [`field ${i}`, i]))),
+    run: (_, n) => copyAndRecode(Object.fromEntries(Array.from({ length: n }, (_item, i) => [`field ${i}`, i]))),
   },
   'keys of a Map': {
     n: 10_000,
-    run: (_, n) => travel(new Map(Array.from({ length: n }, (_item, i) => [[i], i]))),
+    run: (_, n) => copyAndRecode(new Map(Array.from({ length: n }, (_item, i) => [[i], i]))),
   },
 };
 
-const ofGroups: Readonly<Record<string, Structure>> = {
+const groupWorkloads: Readonly<Record<string, Structure>> = {
   'members of a group': {
     n: 2000,
     async run(self, n) {
@@ -218,13 +218,13 @@ const ofGroups: Readonly<Record<string, Structure>> = {
 
 /** The workloads of one group run in the same OS process. */
 export const structures: Readonly<Record<string, Readonly<Record<string, Structure>>>> = {
-  processes: ofProcesses,
-  messages: ofMessages,
-  terms: ofTerms,
-  groups: ofGroups,
+  processes: processWorkloads,
+  messages: messageWorkloads,
+  terms: termWorkloads,
+  groups: groupWorkloads,
 };
 
 /** Copies, encodes and decodes a value. */
-function travel(value: unknown): void {
+function copyAndRecode(value: unknown): void {
   decodeTerm(encodeTerm(copyTerm(value)));
 }

@@ -8,7 +8,7 @@ import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { registerCounters } from './counters.ts';
 import { CountingServer } from './counting-server.ts';
-import { createFolder } from './folder.ts';
+import { createDirectory } from './folder.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
 import { slowTransport } from './slow-transport.ts';
@@ -49,13 +49,13 @@ export async function startCluster(shape: ClusterShape): Promise<Cluster> {
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   const { members } = shape;
   const others = Array.from({ length: members - 1 }, (_, i) => i + 2);
-  const directory = createFolder();
+  const directory = createDirectory();
   const args = [String(epmd.port), JSON.stringify(shape), directory];
   const [quorate, ...peers] = await Promise.all([
     startMember(1, epmd.port, shape, directory),
     ...others.map((number) => forkPeer('cluster-member.js', [String(number), ...args])),
   ]);
-  if (shape.postgres === undefined) await allSeated(quorate, members);
+  if (shape.postgres === undefined) await untilAllVote(quorate, members);
   const rival = tuple(RIVAL, nameAtom(memberName(2)));
   return {
     quorate,
@@ -109,13 +109,13 @@ export function memberName(number: number): string {
 }
 
 /** Resolves when all members are connected and the status reports nothing to wait for. */
-function allSeated(quorate: Quorate, members: number): Promise<void> {
-  const isSeated = (): boolean => quorate.status?.connected === members && quorate.status.waits.length === 0;
+function untilAllVote(quorate: Quorate, members: number): Promise<void> {
+  const isComplete = (): boolean => quorate.status?.connected === members && quorate.status.waits.length === 0;
   return new Promise((resolve, reject) => {
     const waits = (): string => quorate.status?.waits.join('; ') ?? 'no status';
     const timer = setTimeout(() => reject(new Error(`the cluster is not complete: ${waits()}`)), READY_TIMEOUT_MS);
     const check = (): void => {
-      if (!isSeated()) return;
+      if (!isComplete()) return;
       clearTimeout(timer);
       quorate.off('status', check);
       resolve();

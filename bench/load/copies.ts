@@ -5,17 +5,17 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { realEnv } from '../../runtime/env.ts';
-import { openFolder } from '../../runtime/files.ts';
+import { openDirectory } from '../../runtime/files.ts';
 import { forkPeer } from './fork-peer.ts';
 
 /** Returns a function that stores lines of `key=value` in order. `onKept` receives the number of newly stored lines. */
 export async function openCopy(
-  folder: string | undefined,
+  directory: string | undefined,
   onKept: (count: number) => void,
 ): Promise<(lines: string) => void> {
   const values = new Map<string, string>();
   const log =
-    folder === undefined ? null : await openFolder(folder, () => realEnv.now()).create(`${process.pid}`, true);
+    directory === undefined ? null : await openDirectory(directory, () => realEnv.now()).create(`${process.pid}`, true);
   let waiting = { text: '', count: 0 };
   let isWriting = false;
   const write = async (): Promise<void> => {
@@ -47,8 +47,10 @@ export interface Copies {
   stop(): void;
 }
 
-export async function startCopies(folder?: string): Promise<Copies> {
-  const peers = await Promise.all([1, 2].map(() => forkPeer('copy-peer.js', folder === undefined ? [] : [folder])));
+export async function startCopies(directory?: string): Promise<Copies> {
+  const peers = await Promise.all(
+    [1, 2].map(() => forkPeer('copy-peer.js', directory === undefined ? [] : [directory])),
+  );
   const waiting = new Map<number, () => void>();
   const kept = [0, 0, 0];
   let [asked, answered, batch] = [0, 0, ''];
@@ -56,7 +58,7 @@ export async function startCopies(folder?: string): Promise<Copies> {
     kept[member] = (kept[member] as number) + count;
     for (const all = Math.min(...kept); answered < all; waiting.delete(answered++)) waiting.get(answered)?.();
   };
-  const keepHere = await openCopy(folder, (count) => onKept(2, count));
+  const keepHere = await openCopy(directory, (count) => onKept(2, count));
   const sockets = peers.map(({ port }, member) =>
     connect({ host: '127.0.0.1', port, noDelay: true }).on('data', (bytes: Buffer) => onKept(member, bytes.length)),
   );

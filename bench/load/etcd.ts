@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
-import { createFolder } from './folder.ts';
+import { createDirectory } from './folder.ts';
 import { freePort } from './redis.ts';
 
 const READY_TIMEOUT_MS = 20_000;
@@ -22,7 +22,7 @@ export interface Etcd {
 export async function startEtcd(): Promise<Etcd> {
   // Importing gRPC at the top would slow down the start of every other variant.
   const { Etcd3 } = await import('etcd3');
-  const folder = createFolder();
+  const directory = createDirectory();
   const members = await Promise.all(
     [1, 2, 3].map(async (number) => ({ name: `m${number}`, client: await urlOf(), peer: await urlOf() })),
   );
@@ -30,7 +30,7 @@ export async function startEtcd(): Promise<Etcd> {
   const servers = members.map(({ name, client, peer }) => {
     const options = {
       name,
-      'data-dir': join(folder, name),
+      'data-dir': join(directory, name),
       'listen-client-urls': client,
       'advertise-client-urls': client,
       'listen-peer-urls': peer,

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** The directory is removed when this OS process exits. */
-export function createFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
-  return folder;
+export function createDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  return directory;
 }

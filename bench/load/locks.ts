@@ -10,7 +10,7 @@ import { memberName, startCluster, type ClusterShape } from './cluster.ts';
 import { startCopies } from './copies.ts';
 import { startEtcd } from './etcd.ts';
 import { startFloor } from './floor.ts';
-import { createFolder } from './folder.ts';
+import { createDirectory } from './folder.ts';
 import { HOLDER, type HoldRequest } from './lock-holder.ts';
 import { CALLERS } from './levels.ts';
 import { startPool } from './postgres.ts';
@@ -94,7 +94,7 @@ interface Lease {
 }
 
 /** Adapts a service whose locks expire. A killed holder is simulated by never releasing its lock. */
-function ofLeases(lock: (key: string, ttlMs: number) => Promise<Lease>, stop: () => void): LockService {
+function leaseService(lock: (key: string, ttlMs: number) => Promise<Lease>, stop: () => void): LockService {
   return {
     cycle: async (key) => (await lock(key, TTL_MS)).release(),
     async handOver(key, ending) {
@@ -129,7 +129,7 @@ export async function startRedlock(settings: readonly string[]): Promise<LockSer
     const held = await redlock.lock(key, ttlMs);
     return { release: () => held.unlock() };
   };
-  return ofLeases(lock, () => servers.forEach((server) => server.stop()));
+  return leaseService(lock, () => servers.forEach((server) => server.stop()));
 }
 
 /**
@@ -155,7 +155,7 @@ export async function startEtcdLocks(): Promise<LockService> {
       watcher.cancel().catch(() => undefined);
     }
   };
-  return ofLeases(lock, () => etcd.stop());
+  return leaseService(lock, () => etcd.stop());
 }
 
 /** A lock is a row with an expiry time, so it survives a restart of the server. */
@@ -194,6 +194,6 @@ export async function startAdvisoryLocks(): Promise<LockCycles> {
 
 /** No locks, only the two synced writes to three processes that a durable lock needs. */
 export async function startBareWrites(): Promise<LockCycles> {
-  const copies = await startCopies(createFolder());
+  const copies = await startCopies(createDirectory());
   return { cycle: (key) => copies.put(key, 'held').then(() => copies.put(key, 'free')), stop: () => copies.stop() };
 }

@@ -2,11 +2,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 
 const SCHEDULER = '/proc/thread-self/schedstat';
-const LOOK_MS = 2;
-const isTold = existsSync(SCHEDULER);
+const POLL_MS = 2;
+const hasSchedulerStats = existsSync(SCHEDULER);
 
 /** The total time that this thread was runnable but waited for a CPU. Only Linux reports it. */
-const queuedMs = (): number => (isTold ? Number(readFileSync(SCHEDULER, 'utf8').split(' ')[1]) / 1e6 : 0);
+const queuedMs = (): number => (hasSchedulerStats ? Number(readFileSync(SCHEDULER, 'utf8').split(' ')[1]) / 1e6 : 0);
 
 /** Returns a function that stops measuring and reports the longest pause. `ownMs` excludes waits for a CPU. */
 export function watchPauses(): () => { readonly wholeMs: number; readonly ownMs: number } {
@@ -17,7 +17,7 @@ export function watchPauses(): () => { readonly wholeMs: number; readonly ownMs:
     longest.wholeMs = Math.max(longest.wholeMs, now.atMs - before.atMs);
     longest.ownMs = Math.max(longest.ownMs, now.atMs - before.atMs - (now.queuedMs - before.queuedMs));
     before = now;
-  }, LOOK_MS);
+  }, POLL_MS);
   return () => {
     clearInterval(timer);
     return longest;

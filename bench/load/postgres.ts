@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { Pool } from 'pg';
-import { createFolder } from './folder.ts';
+import { createDirectory } from './folder.ts';
 import { CALLERS } from './levels.ts';
 import { findPrograms, prepareDirectory } from './postgres-programs.ts';
 import { freePort } from './redis.ts';
@@ -14,7 +14,7 @@ export function missingPostgres(): string | null {
 
 /** Resolves to the URL of an empty database. */
 export async function startPostgres(): Promise<string> {
-  const [programs, port, options] = [findPrograms() ?? '', await freePort(), prepareDirectory(createFolder())];
+  const [programs, port, options] = [findPrograms() ?? '', await freePort(), prepareDirectory(createDirectory())];
   execFileSync(join(programs, 'initdb'), ['-D', 'data', '-U', 'bench', '-A', 'trust', '--no-locale', '-N'], options);
   const args = ['-D', 'data', '-h', '127.0.0.1', '-p', String(port), '-k', options.cwd];
   const server = spawn(join(programs, 'postgres'), args, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });

@@ -3,7 +3,7 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { Redis as RedisClient } from 'ioredis';
-import { createFolder } from './folder.ts';
+import { createDirectory } from './folder.ts';
 
 const READY_TIMEOUT_MS = 10_000;
 
@@ -25,8 +25,8 @@ export const DURABLE: readonly string[] = ['--appendonly', 'yes', '--appendfsync
 
 export async function startRedis(settings: readonly string[] = []): Promise<Redis> {
   const port = await freePort();
-  const folder = createFolder();
-  const options = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder, ...settings];
+  const directory = createDirectory();
+  const options = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', directory, ...settings];
   const server = spawn('redis-server', options, { stdio: ['ignore', 'pipe', 'ignore'] });
   process.prependOnceListener('exit', () => server.kill('SIGKILL'));
   await untilReady(server);

@@ -118,8 +118,8 @@ function missingGryadka(): string | null {
 /** Starts Gryadka, which implements CASPaxos on three Redis servers. */
 async function startGryadka(): Promise<ReplicatedStore> {
   const { AcceptorClient, Cache, Proposer } = require('gryadka') as Gryadka;
-  const folder = dirname(require.resolve('gryadka'));
-  const script = (name: string): string => readFileSync(join(folder, 'src', 'lua', `${name}.lua`), 'utf8');
+  const directory = dirname(require.resolve('gryadka'));
+  const script = (name: string): string => readFileSync(join(directory, 'src', 'lua', `${name}.lua`), 'utf8');
   const servers = await startServers();
   const acceptors = await Promise.all(
     servers.map(async ({ client, port }) => {

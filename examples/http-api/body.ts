@@ -25,7 +25,7 @@ export async function readJson(request: IncomingMessage): Promise<unknown> {
 }
 
 /** Whether the Content-Length header exceeds the limit. */
-export function declaresTooMuch(request: IncomingMessage): boolean {
+export function declaresOversizedBody(request: IncomingMessage): boolean {
   return Number(request.headers['content-length'] ?? 0) > BODY_BYTES_MAX;
 }
 

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster, kv, PaxosKV, StoreError, type GetResult, type Quorate } from 'quorate';
 import { HttpError, noQuorum, ok, statusOf, type Answer } from './answer.ts';
 
-const NO_QUORUM_PATIENCE_MS = 1_000;
+const NO_QUORUM_TIMEOUT_MS = 1_000;
 const RETRY_MS = 50;
 
 /** The handlers of one URL. A method without a handler gets status 405. */
@@ -31,11 +31,11 @@ export function findResource(path: string, options: ResourceOptions): Resource |
 function writeOnce(key: string, { timeoutMs }: ResourceOptions): Resource {
   return {
     async put(value) {
-      const put = await patiently(() => PaxosKV.put(key, value, { timeoutMs, noQuorum: 'fail' }));
+      const put = await retryOnNoQuorum(() => PaxosKV.put(key, value, { timeoutMs, noQuorum: 'fail' }));
       return ok({ value: accepted(put) });
     },
     async get() {
-      const found = await patiently(() => PaxosKV.get(key, { timeoutMs, noQuorum: 'fail' }));
+      const found = await retryOnNoQuorum(() => PaxosKV.get(key, { timeoutMs, noQuorum: 'fail' }));
       if (!found.ok && found.error === 'not_found')
         throw new HttpError(404, 'not_found', `there is no value under '${key}'`);
       return ok({ value: accepted(found) });
@@ -71,14 +71,14 @@ function compareAndSet(name: string, { timeoutMs }: ResourceOptions): Resource {
         return { ver: ver + 1, value };
       };
       try {
-        return ok((await patiently(() => kv.update<Pair>(key, write, { timeoutMs }))) ?? NEW);
+        return ok((await retryOnNoQuorum(() => kv.update<Pair>(key, write, { timeoutMs }))) ?? NEW);
       } catch (error) {
         if (error instanceof Conflict) return { status: 409, body: error.present };
         throw error;
       }
     },
     async get() {
-      return ok((await patiently(() => kv.get<Pair>(key, { timeoutMs }))) ?? NEW);
+      return ok((await retryOnNoQuorum(() => kv.get<Pair>(key, { timeoutMs }))) ?? NEW);
     },
   };
 }
@@ -126,8 +126,8 @@ async function health(quorate: Quorate): Promise<Answer> {
  * Retries briefly on `no_quorum`, because the cluster needs a moment to recover from the loss of a node. This is safe
  * for writes too: an operation that failed with `no_quorum` had no effect.
  */
-async function patiently<T>(operate: () => Promise<T>): Promise<T> {
-  const deadline = performance.now() + NO_QUORUM_PATIENCE_MS;
+async function retryOnNoQuorum<T>(operate: () => Promise<T>): Promise<T> {
+  const deadline = performance.now() + NO_QUORUM_TIMEOUT_MS;
   for (;;) {
     try {
       return await operate();

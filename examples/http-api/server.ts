@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { answerFailure, HttpError, type Answer } from './answer.ts';
-import { declaresTooMuch, readJson, tooLarge } from './body.ts';
+import { declaresOversizedBody, readJson, tooLarge } from './body.ts';
 import { findResource, type ResourceOptions } from './resources.ts';
 
 export interface ApiServer {
@@ -14,7 +14,7 @@ export interface ApiServer {
    * Stops accepting connections, and resolves when the requests in flight are answered. Connections that are still open
    * after `timeoutMs` are closed.
    */
-  drain(patienceMs: number): Promise<void>;
+  drain(timeoutMs: number): Promise<void>;
 }
 
 export function createApi(options: ResourceOptions): ApiServer {
@@ -27,15 +27,16 @@ export function createApi(options: ResourceOptions): ApiServer {
   const server = createServer((request, response) => void serve(request, response));
   // A client that sends `Expect: 100-continue`, as curl does, is rejected before it uploads an oversized body.
   server.on('checkContinue', (request: IncomingMessage, response: ServerResponse) => {
-    if (declaresTooMuch(request)) return write(response.setHeader('connection', 'close'), answerFailure(tooLarge()));
+    if (declaresOversizedBody(request))
+      return write(response.setHeader('connection', 'close'), answerFailure(tooLarge()));
     response.writeContinue();
     void serve(request, response);
   });
   return {
     listen: (host, port) => listen(server, host, port),
-    async drain(patienceMs) {
+    async drain(timeoutMs) {
       draining = true;
-      const timer = setTimeout(() => server.closeAllConnections(), patienceMs);
+      const timer = setTimeout(() => server.closeAllConnections(), timeoutMs);
       await new Promise((resolve) => server.close(resolve));
       clearTimeout(timer);
     },

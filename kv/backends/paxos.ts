@@ -1,13 +1,13 @@
 /** The `Registers` interface on a Paxos bucket. It must be used on the thread that runs the bucket. */
 import { Exit, type Self } from '../../runtime/index.ts';
-import { innerOf, nobodyOf, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
+import { innerOf, placeholderPid, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
 import { streamCells } from '../bucket/collect-keys.ts';
-import { isLearnedTerm, readLearned, takenTerm } from '../bucket/learner/feed-terms.ts';
+import { isLearnedTerm, readLearned, ackTerm } from '../bucket/learner/feed-terms.ts';
 import { noQuorum } from '../errors.ts';
-import { accepted, decodeValue, encodeValue } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../bucket/operations/kv-options.ts';
-import { plain } from '../bucket/operations/results.ts';
-import { refuseUnanswered, runHere } from '../bucket/operations/run-request.ts';
+import { plainStyle } from '../bucket/operations/results.ts';
+import { refuseUnanswered, runOnLocalProposer } from '../bucket/operations/run-request.ts';
 import { TOMBSTONE, versionOf, type Change } from '../paxos/change.ts';
 import type { Cell } from '../paxos/messages.ts';
 import { sleepInProcess } from '../common/processes.ts';
@@ -35,9 +35,9 @@ const HINTS_MAX = 10_000;
 /** The result of a change function, or the error that it threw inside the proposer's step. */
 export type Applied = ChangeResult | { readonly error: unknown };
 
-/** `runHere` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
-const asRead = plain((outcome) => ({ found: outcome.kind === 'ok' ? registerOf(outcome.cell) : null }));
-const asApplied = plain(({ result }) => result as Applied);
+/** `runOnLocalProposer` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
+const asRead = plainStyle((outcome) => ({ found: outcome.kind === 'ok' ? registerOf(outcome.cell) : null }));
+const asApplied = plainStyle(({ result }) => result as Applied);
 
 export class PaxosRegisters implements Registers {
   readonly #at: Scheduler;
@@ -50,7 +50,7 @@ export class PaxosRegisters implements Registers {
 
   read(key: RegisterKey, options: BackendOptions = {}): Promise<Versioned | null> {
     const request = { kind: 'get', key, timeoutMs: TIMEOUT_MS_DEFAULT, ...options } as const;
-    return runHere(this.#at, this.#bucket, request, {}, asRead).then((read) =>
+    return runOnLocalProposer(this.#at, this.#bucket, request, {}, asRead).then((read) =>
       read === null ? this.#refuse() : read.found,
     );
   }
@@ -58,7 +58,7 @@ export class PaxosRegisters implements Registers {
   change(key: RegisterKey, fn: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
     const change = changeOfCell(fn);
     const request = { kind: 'change', key, change, timeoutMs: TIMEOUT_MS_DEFAULT, ...options } as const;
-    return runHere(this.#at, this.#bucket, request, {}, asApplied).then((applied) => {
+    return runOnLocalProposer(this.#at, this.#bucket, request, {}, asApplied).then((applied) => {
       if (applied === null) return this.#refuse();
       if ('error' in applied) throw applied.error;
       return applied;
@@ -84,7 +84,7 @@ export class PaxosRegisters implements Registers {
     const pid = at.spawn((self) => followLearner(self, plan, (hint) => isSubscribed && listener(hint)));
     return () => {
       isSubscribed = false;
-      at.exit(nobodyOf(at), pid, Exit.kill);
+      at.exit(placeholderPid(at), pid, Exit.kill);
     };
   }
 
@@ -107,7 +107,7 @@ export function changeOfCell(change: RegisterChange): Change {
       const value = change(current);
       if (value === KEEP) return { draft: null, result: { current, isWritten: false } };
       if (value === null) return { draft: TOMBSTONE, result: { current: null, isWritten: true } };
-      const draft = { live: true, value: accepted('change', encodeValue(value)), bind: null };
+      const draft = { live: true, value: unwrapChecked('change', encodeValue(value)), bind: null };
       return { draft, result: { current: { value, version }, isWritten: true } };
     } catch (error) {
       return { draft: null, result: { error } };
@@ -124,11 +124,11 @@ async function followLearner(self: Self, plan: WatchPlan, listener: HintListener
     listener(null);
     for (;;) {
       const message = await self.receive({ timeoutMs: CHECK_MS, otherwise: null });
-      if (message === null ? (await subscription.ask()) === 'lost' : subscription.feeder?.isEnd(message)) break;
-      const { feeder } = subscription;
+      if (message === null ? (await subscription.checkSource()) === 'lost' : subscription.source?.isEnd(message)) break;
+      const { source: feeder } = subscription;
       if (!isLearnedTerm(message) || feeder?.id !== message[1]) continue;
       const { list, count } = readLearned(message[2], selects);
-      self.send(feeder.to, takenTerm(self.pid, feeder.id, count));
+      self.send(feeder.to, ackTerm(self.pid, feeder.id, count));
       for (const fed of list) {
         if (fed.kind === 'gap') listener(null);
         else if (fed.cell !== null) listener(new CellHint(fed.key, fed.cell));

@@ -3,7 +3,7 @@
  * and cron need nothing else from a store. Every implementation passes the suite in test/kv/backends/contract.ts.
  */
 import { canonicalKey, nameAtom } from '../../runtime/internal.ts';
-import { accepted, decodeKey, encodeKey, invalid, VALUE_BYTES_MAX } from '../key.ts';
+import { unwrapChecked, decodeKey, encodeKey, invalid, VALUE_BYTES_MAX } from '../key.ts';
 
 /** A key as a string of bytes, from `registerKey`. */
 export type RegisterKey = string;
@@ -75,8 +75,8 @@ export interface Registers {
 
 /** Encodes the key `{space, kind, name}`. `name` is any term. @throws `invalid_value` */
 export function registerKey(operation: string, space: string, kind: string, name: unknown): RegisterKey {
-  const key = prefixOf(space, kind) + accepted(operation, encodeKey(name));
-  return key.length > VALUE_BYTES_MAX ? accepted(operation, invalid('key', 'the key is too large')) : key;
+  const key = prefixOf(space, kind) + unwrapChecked(operation, encodeKey(name));
+  return key.length > VALUE_BYTES_MAX ? unwrapChecked(operation, invalid('key', 'the key is too large')) : key;
 }
 
 /** The bytes that all keys of a space, or of one kind in it, begin with. */

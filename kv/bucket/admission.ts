@@ -6,7 +6,7 @@
  * The size of a reply is estimated from recent replies. A voter also looks the value up in its own table. A non-voting
  * node has no table, so it starts a burst of reads with only a few of them.
  */
-import { Fifo, Line } from '../../runtime/internal.ts';
+import { Fifo, FifoSet } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { valueBytes } from '../key.ts';
 import type { Acceptor } from '../paxos/acceptor.ts';
@@ -19,7 +19,7 @@ const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 const FIRST_READS = 32;
 /** A burst of reads counts as ongoing for this long. */
 const BURST_MS = 1000;
-const NOTED_BYTES = 1024;
+const RECORDED_BYTES_MIN = 1024;
 /** The replies to an abandoned operation count as lost after this time. */
 const LOST_MS = 500;
 
@@ -27,7 +27,7 @@ const sizes: WeakMap<Operation, number> = new WeakMap();
 
 /** Records the size of the largest value that the operation reads or writes. Small values are not recorded. */
 export function sized(operation: Operation, bytes: number): Operation {
-  if (bytes >= NOTED_BYTES && bytes > sizeOf(operation)) sizes.set(operation, bytes);
+  if (bytes >= RECORDED_BYTES_MIN && bytes > sizeOf(operation)) sizes.set(operation, bytes);
   return operation;
 }
 
@@ -42,7 +42,7 @@ function weightOf(operation: Operation): number {
 
 export class Admission {
   readonly #hasQuorum: () => boolean;
-  readonly #own: () => Acceptor | null;
+  readonly #localAcceptor: () => Acceptor | null;
   readonly #waiting: Backlog<Operation> = new Backlog();
   #running = 0;
   #bytes = 0;
@@ -59,8 +59,8 @@ export class Admission {
   #abandonedBytes = 0;
 
   /** Without a quorum there is no limit, because nothing is sent and every operation is answered at once. */
-  constructor(hasQuorum: () => boolean, own: () => Acceptor | null = () => null) {
-    this.#own = own;
+  constructor(hasQuorum: () => boolean, localAcceptor: () => Acceptor | null = () => null) {
+    this.#localAcceptor = localAcceptor;
     this.#hasQuorum = hasQuorum;
   }
 
@@ -88,7 +88,7 @@ export class Admission {
     if (outcome.kind !== 'ok') return;
     const bytes = valueBytes(outcome.cell);
     this.#meanAnswerBytes += (bytes - this.#meanAnswerBytes) / 8;
-    if (bytes >= NOTED_BYTES) this.#answeredBytes += bytes;
+    if (bytes >= RECORDED_BYTES_MIN) this.#answeredBytes += bytes;
   }
 
   onTick(): void {
@@ -100,7 +100,7 @@ export class Admission {
     this.#waiting.onAbandoned();
     const bytes = Math.max(weightOf(operation), Math.floor(this.#meanAnswerBytes));
     const { round } = operation.ballot;
-    if (bytes < NOTED_BYTES || this.#abandoned.has(round) || !this.#hasQuorum()) return;
+    if (bytes < RECORDED_BYTES_MIN || this.#abandoned.has(round) || !this.#hasQuorum()) return;
     this.#abandoned.set(round, { bytes, untilMs: nowMs + LOST_MS });
     this.#abandonedBytes += bytes;
   }
@@ -134,7 +134,7 @@ export class Admission {
 
   #hasCapacity({ kind }: Operation, nowMs: number): boolean {
     const isEarly =
-      kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#own() === null;
+      kind === 'read' && this.#reads >= FIRST_READS && nowMs >= this.#burstUntilMs && this.#localAcceptor() === null;
     if (this.#abandonedBytes > 0) this.#expireAbandoned(nowMs);
     const bytes =
       this.#abandonedBytes + Math.max(this.#bytes, this.#running * this.#meanAnswerBytes, this.#answeredBytes);
@@ -144,7 +144,7 @@ export class Admission {
   #admit(operation: Operation): void {
     this.#running += 1;
     if (operation.kind === 'read') this.#reads += 1;
-    sized(operation, valueBytes(this.#own()?.keys.get(operation.key)?.cell));
+    sized(operation, valueBytes(this.#localAcceptor()?.keys.get(operation.key)?.cell));
     this.#bytes += weightOf(operation);
   }
 }
@@ -192,7 +192,7 @@ class Stack<T extends Item> {
  * (adaptive LIFO: Maurer, "Fail at Scale", 2015). This also works for callers that have a signal instead of a deadline,
  * and the oldest operations still get turns. No operation overtakes a write of its own key.
  */
-export class Backlog<T extends Item> extends Line<T> {
+export class Backlog<T extends Item> extends FifoSet<T> {
   /** Created when the newest item is first needed. */
   #stack: Stack<T> | null = null;
   #abandonedCount = 0;

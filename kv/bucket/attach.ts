@@ -13,7 +13,7 @@ const RETRY_MS = 50;
 /** The longest wait for the first view. The service may be busy saving its hard state or recovering its tables. */
 const FIRST_VIEW_MS = 5000;
 
-export class Attachment {
+export class ViewSubscription {
   readonly #self: Self;
   readonly #shared: Needs<'bucket' | 'run'>;
   readonly #onView: (view: BucketView) => void;

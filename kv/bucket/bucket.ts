@@ -8,7 +8,7 @@
  * - A bucket is available while it runs on a quorum of the voters. It should run on all nodes.
  */
 import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
-import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, presentEnv } from '../../runtime/internal.ts';
+import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, currentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
 import { acceptorName, learnerName, proposerName } from '../common/bucket-names.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
@@ -49,7 +49,7 @@ class BucketSupervisor extends Supervisor<CheckedBucketOptions> {
   override init(given: CheckedBucketOptions, self: Self): SupervisorInit {
     markInternal(self);
     const options = checkBucketOptions(given);
-    const { bucket, env = presentEnv() } = options;
+    const { bucket, env = currentEnv() } = options;
     const { ephemeral = null, sweepTimes } = options;
     const context = createBucketContext({ bucket, sweepTimes, run: { supervisor: self.pid, ephemeral } }, env);
     return bucketTree(context, isExternal(innerOf(self).scheduler));

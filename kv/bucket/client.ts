@@ -27,8 +27,8 @@ import {
 
 /** How much longer than its deadline an operation waits for the thread of the proposer. */
 const GRACE_MS = 1000;
-const LOOK_MS = 250;
-const NEVER = (): void => undefined;
+const TICK_MS = 250;
+const NO_CANCEL = (): void => undefined;
 const NO_QUORUM: Settled = { kind: 'no_quorum' };
 
 interface Waiting {
@@ -39,7 +39,7 @@ interface Waiting {
    * The remaining grace period, in timer ticks. Elapsed time would be misleading if this thread was the one that was
    * blocked, because the outcome may already be waiting in its queue.
    */
-  looksLeft: number;
+  graceTicksLeft: number;
 }
 
 /** Cancels an operation. Its outcome is still delivered. */
@@ -48,7 +48,7 @@ export type Cancel = () => void;
 const clients: WeakMap<Scheduler, Map<string, StoreClient>> = new WeakMap();
 
 /** Sends an operation to the bucket's proposer on this node. The outcome is `ended` if the proposer is not running. */
-export function runElsewhere(
+export function runOnProposerThread(
   scheduler: Scheduler,
   bucket: string,
   request: OperationRequest,
@@ -58,16 +58,16 @@ export function runElsewhere(
   const client = clientOf(scheduler, bucket);
   if (client === null) {
     settle(ABSENT);
-    return NEVER;
+    return NO_CANCEL;
   }
   const id = client.run(request, isCancellable, settle);
-  return isCancellable ? () => client.cancel(id) : NEVER;
+  return isCancellable ? () => client.cancel(id) : NO_CANCEL;
 }
 
 /**
  * Whether this node runs the bucket. Any of its processes counts, because each may be missing briefly during a restart.
  */
-export function isBucketHere(scheduler: Scheduler, bucket: string): boolean {
+export function isBucketRunning(scheduler: Scheduler, bucket: string): boolean {
   const names = [proposerName(bucket), acceptorName(bucket), learnerName(bucket), standInName(bucket)];
   return names.some((name) => scheduler.whereis(name) !== undefined);
 }
@@ -95,25 +95,25 @@ class StoreClient {
   readonly #writer: TermWriter = new TermWriter();
   #cancelled: number[] = [];
   #isFlushing = false;
-  #ids = 0;
-  #sentIds = 0;
-  #look: TimerHandle | null = null;
+  #lastId = 0;
+  #lastSentId = 0;
+  #tick: TimerHandle | null = null;
 
   constructor(scheduler: Scheduler, proposer: Pid) {
     this.#scheduler = scheduler;
     this.proposer = proposer;
-    scheduler.spawn((self) => this.#live(self));
+    scheduler.spawn((self) => this.#loop(self));
   }
 
   /** Queues the operation for sending, and returns its id. */
   run(request: OperationRequest, isCancellable: boolean, settle: Settle): number {
     const { env } = this.#scheduler;
-    const id = ++this.#ids;
+    const id = ++this.#lastId;
     const untilMs = env.now() + request.timeoutMs;
-    this.#waiting.set(id, { settle, isRead: request.kind === 'get', untilMs, looksLeft: GRACE_MS / LOOK_MS });
+    this.#waiting.set(id, { settle, isRead: request.kind === 'get', untilMs, graceTicksLeft: GRACE_MS / TICK_MS });
     pushRun(this.#writer, id, request, isCancellable);
     this.#armFlush();
-    this.#look ??= env.setTimer(LOOK_MS, this.#onLook, true);
+    this.#tick ??= env.setTimer(TICK_MS, this.#onTick, true);
     return id;
   }
 
@@ -135,7 +135,7 @@ class StoreClient {
     if (self === null || this.isClosed) return;
     const cancelled = this.#cancelled;
     if (this.#writer.position > 0) {
-      this.#sentIds = this.#ids;
+      this.#lastSentId = this.#lastId;
       self.send(this.proposer, runTerm(self.pid, this.#writer.take()));
     }
     if (cancelled.length > 0) {
@@ -144,7 +144,7 @@ class StoreClient {
     }
   };
 
-  async #live(self: Self): Promise<void> {
+  async #loop(self: Self): Promise<void> {
     this.#self = self;
     markInternal(self);
     innerOf(self).duty = 'servant';
@@ -165,22 +165,23 @@ class StoreClient {
   };
 
   /** Times out the operations that the proposer has not answered by the end of their grace period. */
-  readonly #onLook = (): void => {
-    this.#look = null;
+  readonly #onTick = (): void => {
+    this.#tick = null;
     const now = this.#scheduler.env.now();
     for (const [id, waiting] of this.#waiting) {
-      if (now >= waiting.untilMs && waiting.looksLeft-- === 0) this.#settle(id, waiting.isRead ? NO_QUORUM : UNKNOWN);
+      if (now >= waiting.untilMs && waiting.graceTicksLeft-- === 0)
+        this.#settle(id, waiting.isRead ? NO_QUORUM : UNKNOWN);
     }
     // A Map that has reached V8's old generation drags every later entry there too, which made a put 20 % slower.
     this.#waiting = new Map(this.#waiting);
-    if (this.#waiting.size > 0) this.#look = this.#scheduler.env.setTimer(LOOK_MS, this.#onLook, true);
+    if (this.#waiting.size > 0) this.#tick = this.#scheduler.env.setTimer(TICK_MS, this.#onTick, true);
   };
 
   #close(): void {
     this.isClosed = true;
-    this.#look?.cancel();
+    this.#tick?.cancel();
     for (const [id, { isRead }] of Array.from(this.#waiting)) {
-      this.#settle(id, isRead || id > this.#sentIds ? ENDED : LOST);
+      this.#settle(id, isRead || id > this.#lastSentId ? ENDED : LOST);
     }
   }
 }

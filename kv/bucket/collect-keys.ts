@@ -10,32 +10,32 @@ import { KeyMap } from '../key-map.ts';
 import { decodeKey } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
-import { joined } from '../paxos/entries.ts';
+import { joinTables } from '../paxos/entries.ts';
 import type { Ballot, Cell, Config, Entry, Key, Member, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
 import { acceptorName, proposerName } from '../common/bucket-names.ts';
-import { tellTrouble } from '../common/cast.ts';
+import { logStoreError } from '../common/cast.ts';
 import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
-import { settleDisputes, type Cells, type Newest } from './disputes.ts';
+import { settleDisputes, type Cells, type NewestCells } from './disputes.ts';
 import { isExternal, streamPages } from './external.ts';
-import { isDisputed, PART_MS, readPart, type KeysPart } from './listing.ts';
-import { ProposerServer, askReadiness } from './proposer/proposer-server.ts';
+import { isDisputed, PAGE_TIMEOUT_MS, readKeysPage, type KeysPage } from './listing.ts';
+import { ProposerServer, queryReadiness } from './proposer/proposer-server.ts';
 import type { Selector } from '../common/selector.ts';
 
-const VOTES_MS = 10_000;
+const QUORUM_WAIT_MS = 10_000;
 /**
  * Remote members time out sooner than this. A request that takes longer shows that a thread of this node was blocked,
  * so its failure does not mean that the quorum is lost.
  */
-const STALLED_MS = PART_MS + 500;
-const OWN_PART_MS = STALLED_MS + 100;
+const STALLED_MS = PAGE_TIMEOUT_MS + 500;
+const LOCAL_PAGE_TIMEOUT_MS = STALLED_MS + 100;
 const STALLS_MS_MAX = 30_000;
-const SLOWEST_MS = 100;
-const AGAIN_MS_MIN = 5;
-const AGAIN_MS_MAX = 500;
+const STRAGGLER_WAIT_MS = 100;
+const RETRY_MS_MIN = 5;
+const RETRY_MS_MAX = 500;
 
-export interface Asker {
+export interface ListingCaller {
   /** Once this signal has aborted, no further request is sent. */
   readonly signal?: AbortSignal | undefined;
   /** Called when the listing has to wait for other listings or for a blocked thread. */
@@ -49,9 +49,9 @@ export async function* streamKeys(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
-  asker: Asker,
+  caller: ListingCaller,
 ): AsyncGenerator<unknown[] | null> {
-  for await (const cells of streamCells(at, bucket, selector, asker)) {
+  for await (const cells of streamCells(at, bucket, selector, caller)) {
     if (cells === null) return yield null;
     yield cells.filter(([, cell]) => cell.live).map(([key]) => decodeKey(key));
   }
@@ -62,10 +62,10 @@ export async function collectCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
-  asker: Asker = {},
+  caller: ListingCaller = {},
 ): Promise<Map<Key, Cell> | null> {
   const all = new KeyMap<Cell>();
-  for await (const cells of streamCells(at, bucket, selector, asker)) {
+  for await (const cells of streamCells(at, bucket, selector, caller)) {
     if (cells === null) return null;
     for (const [key, cell] of cells) all.set(key, cell);
   }
@@ -73,8 +73,8 @@ export async function collectCells(
 }
 
 /** One page, merged from the pages of at least a quorum. */
-interface Told {
-  readonly newest: Newest;
+interface MergedPage {
+  readonly newest: NewestCells;
   readonly next: number;
 }
 
@@ -89,43 +89,43 @@ export async function* streamCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
-  asker: Asker,
+  caller: ListingCaller,
 ): AsyncGenerator<Cells | null> {
-  const state = await despiteStalls(at, bucket, asker, () => askReadiness(at, bucket), Boolean);
+  const state = await retryAfterStalls(at, bucket, caller, () => queryReadiness(at, bucket), Boolean);
   if (state === null) return yield null;
   if (isExternal(at)) return yield* streamPages(at, bucket, selector);
   for (let from = 0; from < SHARDS;) {
-    const request = (): Promise<Asked | null> =>
-      despiteStalls(at, bucket, asker, () => askMembers(at, bucket, selector, from), isByQuorum);
-    const askPart = (isAgain: boolean): Promise<Told | null> =>
-      askQuorum(
+    const request = (): Promise<MemberPages | null> =>
+      retryAfterStalls(at, bucket, caller, () => requestFromMembers(at, bucket, selector, from), hasQuorumOfPages);
+    const requestPage = (isRetry: boolean): Promise<MergedPage | null> =>
+      requestFromQuorum(
         at,
-        isAgain,
-        () => state.awaitsQuorum && asker.signal?.aborted !== true,
-        () => limitListings(at, `members of ${bucket}`, request, asker.onWait, isByQuorum),
+        isRetry,
+        () => state.awaitsQuorum && caller.signal?.aborted !== true,
+        () => limitListings(at, `members of ${bucket}`, request, caller.onWait, hasQuorumOfPages),
       );
-    const told = await askPart(false);
-    if (told === null) return yield null;
-    const cells = await settleDisputes(at, bucket, told.newest, async () => (await askPart(true))?.newest ?? null);
+    const page = await requestPage(false);
+    if (page === null) return yield null;
+    const cells = await settleDisputes(at, bucket, page.newest, async () => (await requestPage(true))?.newest ?? null);
     if (cells === null) return yield null;
     yield cells;
-    from = told.next;
+    from = page.next;
   }
 }
 /** Repeats a request that failed only because a thread of this node was blocked. @throws `timeout` */
 
-async function despiteStalls<T>(
+async function retryAfterStalls<T>(
   { env }: Scheduler,
   bucket: string,
-  { signal, onWait, stallsMsMax = STALLS_MS_MAX }: Asker,
+  { signal, onWait, stallsMsMax = STALLS_MS_MAX }: ListingCaller,
   request: () => Promise<T | null>,
-  isAnswer: (seen: T | null) => boolean,
+  isAnswer: (result: T | null) => boolean,
 ): Promise<T | null> {
   const untilMs = env.now() + stallsMsMax;
   while (signal?.aborted !== true) {
     const sinceMs = env.now();
-    const seen = await request();
-    if (isAnswer(seen) || env.now() - sinceMs < STALLED_MS) return seen;
+    const result = await request();
+    if (isAnswer(result) || env.now() - sinceMs < STALLED_MS) return result;
     onWait?.();
     if (sinceMs >= untilMs)
       throw new StoreError(
@@ -137,40 +137,42 @@ async function despiteStalls<T>(
   return null;
 }
 
-function isByQuorum(asked: Asked | null): boolean {
-  return asked !== null && asked.parts.filter(([, part]) => part !== null).length >= quorumSize(asked.config.size);
+function hasQuorumOfPages(replies: MemberPages | null): boolean {
+  return (
+    replies !== null && replies.pages.filter(([, page]) => page !== null).length >= quorumSize(replies.config.size)
+  );
 }
 
 /**
  * Requests a page until a quorum answers. It retries while enough members are connected, as a read does, because
  * members briefly stop voting after each membership change.
  */
-async function askQuorum(
+async function requestFromQuorum(
   { env }: Scheduler,
-  isAgain: boolean,
+  isRetry: boolean,
   awaitsQuorum: () => boolean,
-  askAll: () => Promise<Asked | null>,
-): Promise<Told | null> {
-  const deadlineMs = env.now() + VOTES_MS;
-  for (let waitMs = AGAIN_MS_MIN; ; waitMs = Math.min(2 * waitMs, AGAIN_MS_MAX)) {
-    const asked = await askAll();
-    const parts = asked?.parts.flatMap(([, part]) => (part === null ? [] : [part])) ?? [];
-    if (asked !== null && isByQuorum(asked)) return joinParts(parts, asked.config, isAgain);
-    const isConnected = asked !== null && parts.length + asked.idleCount >= quorumSize(asked.config.size);
+  requestAll: () => Promise<MemberPages | null>,
+): Promise<MergedPage | null> {
+  const deadlineMs = env.now() + QUORUM_WAIT_MS;
+  for (let waitMs = RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
+    const replies = await requestAll();
+    const pages = replies?.pages.flatMap(([, page]) => (page === null ? [] : [page])) ?? [];
+    if (replies !== null && hasQuorumOfPages(replies)) return mergePages(pages, replies.config, isRetry);
+    const isConnected = replies !== null && pages.length + replies.nonVotingCount >= quorumSize(replies.config.size);
     if (!(isConnected || awaitsQuorum()) || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
 }
 
 /** Merges the members' pages. They may end at different shards, so only the shards that all of them cover are used. */
-function joinParts(parts: readonly KeysPart[], config: Config, isAgain: boolean): Told {
-  const next = Math.min(...parts.map((part) => part.next));
-  const found: Newest = [];
-  for (const [key, held] of joined(parts.map(({ entries }) => entries))) {
+function mergePages(pages: readonly KeysPage[], config: Config, isRetry: boolean): MergedPage {
+  const next = Math.min(...pages.map((page) => page.next));
+  const found: NewestCells = [];
+  for (const [key, held] of joinTables(pages.map(({ entries }) => entries))) {
     if (held === null || shardAt(key) >= next) continue;
     const newest = choice(held);
     if (newest !== null)
-      found.push([key, newest.cell, isDisputed(newest, held, config, isAgain) ? newest.acceptedAt : null]);
+      found.push([key, newest.cell, isDisputed(newest, held, config, isRetry) ? newest.acceptedAt : null]);
   }
   return { newest: found, next };
 }
@@ -181,9 +183,9 @@ export async function collectInstance(
   bucket: string,
   key: Key,
 ): Promise<Map<NodeName, Entry | null | undefined> | null> {
-  const asked = await askMembers(at, bucket, { kind: 'key', key }, 0, true);
-  if (asked === null) return null;
-  return new Map(asked.parts.map(([name, part]) => [name, part === null ? null : part.entries[0]?.[1]]));
+  const replies = await requestFromMembers(at, bucket, { kind: 'key', key }, 0, true);
+  if (replies === null) return null;
+  return new Map(replies.pages.map(([name, page]) => [name, page === null ? null : page.entries[0]?.[1]]));
 }
 
 /**
@@ -191,62 +193,65 @@ export async function collectInstance(
  * inconclusive, and the caller must then read the key.
  */
 export async function isUnchanged(at: Scheduler, bucket: string, key: Key, change: Ballot): Promise<boolean> {
-  const asked = await askMembers(at, bucket, { kind: 'key', key }, 0);
-  if (asked === null) return false;
-  const cells = asked.parts.map(([, part]) => part?.entries[0]?.[1].cell);
+  const replies = await requestFromMembers(at, bucket, { kind: 'key', key }, 0);
+  if (replies === null) return false;
+  const cells = replies.pages.map(([, page]) => page?.entries[0]?.[1].cell);
   const same = cells.filter((cell) => cell?.live === true && sameBallot(newestChange(cell), change));
-  return same.length >= quorumSize(asked.config.size);
+  return same.length >= quorumSize(replies.config.size);
 }
 
 /** A member's page. It is null if the member is not connected, does not answer or does not vote. */
-type Said = readonly [NodeName, KeysPart | null];
+type MemberPage = readonly [NodeName, KeysPage | null];
 
-interface Asked {
+interface MemberPages {
   readonly config: Config;
-  readonly parts: readonly Said[];
+  readonly pages: readonly MemberPage[];
   /** The number of members that replied that they do not vote. */
-  readonly idleCount: number;
+  readonly nonVotingCount: number;
 }
 
 /**
  * Requests a page from all connected members. It waits for a quorum of voters, or with `waitsForAll` for all members.
  */
-async function askMembers(
+async function requestFromMembers(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
   from: number,
-  isOfAll = false,
-): Promise<Asked | null> {
+  waitsForAll = false,
+): Promise<MemberPages | null> {
   const proposer = nameAtom(proposerName(bucket));
   const view = await tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
   const config = view?.config;
   if (!view || config == null) return null;
-  let idleCount = 0;
-  const askMember = async (member: Member): Promise<Said> => {
+  let nonVotingCount = 0;
+  const requestFromMember = async (member: Member): Promise<MemberPage> => {
     const { name } = member;
     if (!view.present.some((p) => sameMember(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
     const answer = await tryCall(at, async (self) => {
-      const wish = { kind: 'keys', selector, from, ...(isOfAll ? {} : { epoch: config.epoch }) } as const;
-      const timeoutMs = name === self.node ? OWN_PART_MS : PART_MS;
-      const part = await AcceptorServer.call(acceptor, wish, { self, timeoutMs });
-      if (part === null) idleCount += 1;
-      return part;
+      const request = { kind: 'keys', selector, from, ...(waitsForAll ? {} : { epoch: config.epoch }) } as const;
+      const timeoutMs = name === self.node ? LOCAL_PAGE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+      const page = await AcceptorServer.call(acceptor, request, { self, timeoutMs });
+      if (page === null) nonVotingCount += 1;
+      return page;
     });
-    return [name, answer === null ? null : partOrNone(at, bucket, name, () => readPart(answer, from, selector))];
+    return [
+      name,
+      answer === null ? null : readPageOrNull(at, bucket, name, () => readKeysPage(answer, from, selector)),
+    ];
   };
-  const enough = isOfAll ? Infinity : quorumSize(config.size);
-  const parts = await allOrEnough(at, config.members.map(askMember), enough);
-  return { config, parts, idleCount };
+  const enough = waitsForAll ? Infinity : quorumSize(config.size);
+  const pages = await allOrEnough(at, config.members.map(requestFromMember), enough);
+  return { config, pages, nonVotingCount };
 }
 
 /** Treats a malformed page as no answer, because the other members may still form a quorum. */
-function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () => KeysPart): KeysPart | null {
+function readPageOrNull(at: Scheduler, bucket: string, member: NodeName, read: () => KeysPage): KeysPage | null {
   try {
     return read();
   } catch (error) {
-    tellTrouble(
+    logStoreError(
       at,
       'bucket_error',
       `bucket ${bucket}: ignored a malformed key listing from ${member}: ${messageOf(error)}`,
@@ -259,15 +264,20 @@ function partOrNone(at: Scheduler, bucket: string, member: NodeName, read: () =>
  * Waits for all replies, but only briefly after `enough` pages have arrived, so that an unresponsive member does not
  * delay the listing.
  */
-function allOrEnough({ env }: Scheduler, asked: readonly Promise<Said>[], enough: number): Promise<readonly Said[]> {
+function allOrEnough(
+  { env }: Scheduler,
+  replies: readonly Promise<MemberPage>[],
+  enough: number,
+): Promise<readonly MemberPage[]> {
   return new Promise((resolve, reject) => {
-    const said: Said[] = [];
+    const arrived: MemberPage[] = [];
     let timer: TimerHandle | undefined;
-    const note = (one: Said): Said => {
-      if (one[1] !== null && said.push(one) === enough) timer = env.setTimer(SLOWEST_MS, () => resolve([...said]));
+    const note = (one: MemberPage): MemberPage => {
+      if (one[1] !== null && arrived.push(one) === enough)
+        timer = env.setTimer(STRAGGLER_WAIT_MS, () => resolve([...arrived]));
       return one;
     };
-    Promise.all(asked.map((one) => one.then(note)))
+    Promise.all(replies.map((one) => one.then(note)))
       .finally(() => timer?.cancel())
       .then(resolve, reject);
   });
@@ -295,7 +305,7 @@ export async function limitListings<T>(
   name: string,
   request: () => Promise<T>,
   onWait?: () => void,
-  isAnswer: (seen: T) => boolean = (seen) => seen !== null,
+  isAnswer: (result: T) => boolean = (result) => result !== null,
 ): Promise<T> {
   const queues = listingQueues.get(at) ?? new Map<string, ListingQueue>();
   const queue = queues.get(name) ?? { count: 0, served: 0, waiting: new Fifo() };
@@ -307,9 +317,9 @@ export async function limitListings<T>(
   try {
     for (;;) {
       const { served } = queue;
-      const seen = await request();
-      if (isAnswer(seen)) queue.served += 1;
-      if (isAnswer(seen) || queue.served === served) return seen;
+      const result = await request();
+      if (isAnswer(result)) queue.served += 1;
+      if (isAnswer(result) || queue.served === served) return result;
       onWait?.();
     }
   } finally {

@@ -11,13 +11,13 @@ import type { StoredAcceptor } from '../storage/table.ts';
 
 export interface LocalAcceptor {
   readonly core: StoredAcceptor;
-  readonly upkeep: LocalUpkeep;
+  readonly maintenance: LocalMaintenance;
   /** Handles a request from the proposer on this thread. Returns the reply if it is available immediately. */
-  local(message: RegisterRequest): RegisterReply | null;
+  handleLocal(message: RegisterRequest): RegisterReply | null;
 }
 
 /** The acceptor's queue of background operations. */
-export interface LocalUpkeep {
+export interface LocalMaintenance {
   /** The number of tasks that are pending or running. */
   readonly size: number;
   collectLater(key: Key): void;
@@ -31,13 +31,13 @@ export interface LocalProposer {
   /** Abandons an operation. Its callback still receives an outcome. */
   cancel(operation: Operation): void;
   /** Delivers a reply that is not part of a batch, such as a reply of the local acceptor after its disk sync. */
-  heard(reply: RegisterReply): void;
+  onReply(reply: RegisterReply): void;
   /** Whether a quorum of the members is connected. */
   hasQuorum(): boolean;
   /** Whether all members are connected, which is required for purging tombstones. */
-  isWhole(): boolean;
+  areAllConnected(): boolean;
   /** Reports a request that another proposer sent to the local acceptor. It may show that a competing put has won. */
-  overheard(message: RegisterRequest): void;
+  onPeerRequest(message: RegisterRequest): void;
 }
 
 /** Receives the acceptor's events and forwards them to watches. */
@@ -46,11 +46,11 @@ export interface LocalLearner {
   isSelected(key: Key): boolean;
   onProposed(message: RegisterRequest): void;
   onChosen(key: Key, cell: Cell): void;
-  forgotten(key: Key): void;
+  onPurged(key: Key): void;
   gap(why: 'restarted'): void;
 }
 
-interface Parts {
+interface Components {
   acceptor: LocalAcceptor | null;
   proposer: LocalProposer | null;
   learner: LocalLearner | null;
@@ -71,7 +71,7 @@ interface ContextOptions {
   readonly run: { readonly supervisor: Pid; ephemeral: boolean | null };
 }
 
-export interface BucketContext extends Readonly<Parts>, ContextOptions {
+export interface BucketContext extends Readonly<Components>, ContextOptions {
   readonly sweepTimes: SweepTimes;
   readonly env: Env;
 }
@@ -80,22 +80,22 @@ export interface BucketContext extends Readonly<Parts>, ContextOptions {
 export type Needs<K extends keyof BucketContext> = Pick<BucketContext, K>;
 
 export function createBucketContext(options: ContextOptions, env: Env): BucketContext {
-  const parts: Parts = { acceptor: null, proposer: null, learner: null };
+  const components: Components = { acceptor: null, proposer: null, learner: null };
   const { sweepTimes = SWEEP_TIMES } = options;
-  return { ...options, ...parts, sweepTimes, env };
+  return { ...options, ...components, sweepTimes, env };
 }
 
 /** Registers a component until `signal`, the signal of its process, aborts. Nothing else replaces a component. */
-export function takePart<K extends keyof Parts>(
-  shared: Parts,
+export function registerComponent<K extends keyof Components>(
+  shared: Components,
   name: K,
-  part: NonNullable<Parts[K]>,
+  component: NonNullable<Components[K]>,
   signal: AbortSignal,
 ): void {
-  const parts: Record<K, Parts[K] | null> = shared;
-  parts[name] = part;
+  const components: Record<K, Components[K] | null> = shared;
+  components[name] = component;
   signal.addEventListener('abort', () => {
-    if (parts[name] === part) parts[name] = null;
+    if (components[name] === component) components[name] = null;
   });
 }
 

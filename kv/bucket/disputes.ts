@@ -3,18 +3,18 @@ import type { Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';
-import { runElsewhere } from './client.ts';
-import { headOf } from './listing.ts';
+import { runOnProposerThread } from './client.ts';
+import { withoutValue } from './listing.ts';
 import type { Settled } from './requests.ts';
 
-const READ_MS = 10_000;
-const READS_AT_ONCE = 64;
+const READ_TIMEOUT_MS = 10_000;
+const CONCURRENT_READS_MAX = 64;
 /** The most times that the members are asked again about keys that keep changing, before these keys are read. */
-const LOOKS_MAX = 3;
+const RELISTS_MAX = 3;
 
 export type Cells = (readonly [Key, Cell])[];
 /** The newest accepted cell of each key. `disputedAt` is its ballot if members disagree, and null otherwise. */
-export type Newest = (readonly [key: Key, cell: Cell, disputedAt: Ballot | null])[];
+export type NewestCells = (readonly [key: Key, cell: Cell, disputedAt: Ballot | null])[];
 
 /**
  * Returns the cells of a page with all disputes resolved, or null without a quorum.
@@ -26,36 +26,36 @@ export type Newest = (readonly [key: Key, cell: Cell, disputedAt: Ballot | null]
 export async function settleDisputes(
   at: Scheduler,
   bucket: string,
-  first: Newest,
-  lookAgain: (keys: readonly Key[]) => Promise<Newest | null>,
+  first: NewestCells,
+  relist: (keys: readonly Key[]) => Promise<NewestCells | null>,
 ): Promise<Cells | null> {
   const cells: Cells = [];
-  const open = new KeyMap<Ballot>();
+  const disputed = new KeyMap<Ballot>();
   for (const [key, cell, disputedAt] of first) {
     if (disputedAt === null) cells.push([key, cell]);
-    else open.set(key, disputedAt);
+    else disputed.set(key, disputedAt);
   }
-  for (let looks = 0, isMoving = open.size > 0; isMoving && looks < LOOKS_MAX; looks++) {
-    isMoving = false;
-    for (const [key, cell, disputedAt] of (await lookAgain([...open.keys()])) ?? []) {
-      const before = open.get(key);
+  for (let relists = 0, isChanging = disputed.size > 0; isChanging && relists < RELISTS_MAX; relists++) {
+    isChanging = false;
+    for (const [key, cell, disputedAt] of (await relist([...disputed.keys()])) ?? []) {
+      const before = disputed.get(key);
       if (before === undefined || (disputedAt !== null && sameBallot(before, disputedAt))) continue;
       if (disputedAt === null || cell.live) {
-        open.delete(key);
+        disputed.delete(key);
         cells.push([key, cell]);
       } else {
-        open.set(key, disputedAt);
-        isMoving = true;
+        disputed.set(key, disputedAt);
+        isChanging = true;
       }
     }
   }
   const read = async (key: Key): Promise<boolean> => {
-    const request = { kind: 'get', key, timeoutMs: READ_MS } as const;
-    const settled = await new Promise<Settled>((resolve) => runElsewhere(at, bucket, request, false, resolve));
-    if (settled.kind === 'ok' && settled.cell !== null) cells.push([key, headOf(settled.cell)]);
+    const request = { kind: 'get', key, timeoutMs: READ_TIMEOUT_MS } as const;
+    const settled = await new Promise<Settled>((resolve) => runOnProposerThread(at, bucket, request, false, resolve));
+    if (settled.kind === 'ok' && settled.cell !== null) cells.push([key, withoutValue(settled.cell)]);
     return settled.kind === 'ok';
   };
-  for (const left = [...open.keys()]; left.length > 0;)
-    if ((await Promise.all(left.splice(-READS_AT_ONCE).map(read))).includes(false)) return null;
+  for (const left = [...disputed.keys()]; left.length > 0;)
+    if ((await Promise.all(left.splice(-CONCURRENT_READS_MAX).map(read))).includes(false)) return null;
   return cells;
 }

@@ -19,14 +19,14 @@ export interface PageRequest {
 }
 
 /** The cells of a page without their values. */
-export interface Heads {
+export interface CellPage {
   readonly cells: Cells;
   readonly cursor: string | null;
 }
 
 const SERVICE_POLL_MS = 50;
 /** The timeout for one page. It is longer than the backend's own timeout. */
-const PAGE_MS = 30_000;
+const BACKEND_PAGE_TIMEOUT_MS = 30_000;
 
 /** The function that starts a bucket's proposer. The cluster service registers it here while it runs. */
 export const proposerStarts: WeakMap<Scheduler, (shared: BucketContext, supervisor: Self) => Promise<Pid>> =
@@ -62,7 +62,9 @@ export async function* streamPages(
   const listed = new KeyMap<true>();
   for (let cursor: string | null = ''; cursor !== null;) {
     const call: PageRequest = { kind: 'page', selector, cursor };
-    const page = (await tryCall(at, (self) => callServer(self, proposer, call, PAGE_MS))) as Heads | null;
+    const page = (await tryCall(at, (self) =>
+      callServer(self, proposer, call, BACKEND_PAGE_TIMEOUT_MS),
+    )) as CellPage | null;
     if (page === null) return yield null;
     yield page.cells.filter(([key]) => !listed.has(key) && listed.set(key, true));
     cursor = page.cursor;

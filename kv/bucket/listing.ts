@@ -13,20 +13,28 @@ import { bodyOf, commonPart, selectsOf, type Selector } from '../common/selector
 import { assertEntry } from '../storage/storable.ts';
 
 /** The entries of one or more whole shards. `next` is the first shard of the next page. */
-export interface KeysPart {
+export interface KeysPage {
   readonly next: number;
   readonly entries: readonly KeyedEntry[];
 }
 
 /** Encodes the entries of the selected keys without their values, or those of all keys if `selector` is null. */
-export function writePart({ next, entries }: KeysPart, selector: Selector | null): Uint8Array {
+export function writeKeysPage({ next, entries }: KeysPage, selector: Selector | null): Uint8Array {
   const selects = selector === null ? null : selectsOf(selector);
   return fieldsOf((writer) => {
     writeCount(writer, next);
     for (const [key, entry] of entries) {
-      const { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = entry;
+      const { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = entry;
       if (cell === null || selects?.(key) === false) continue;
-      writeEntry(writer, key, { promised, acceptedAt, fast, cell: headOf(cell), chosen, acceptedEpoch, floorBefore });
+      writeEntry(writer, key, {
+        promised,
+        acceptedAt,
+        fast,
+        cell: withoutValue(cell),
+        chosen,
+        acceptedEpoch,
+        lowWaterBefore,
+      });
     }
   });
 }
@@ -40,38 +48,38 @@ export function writePart({ next, entries }: KeysPart, selector: Selector | null
  * - The newest acceptance is a tombstone that no member reports as chosen. Counting acceptances is not enough here,
  *   because members list entries that they have not synced yet.
  */
-export function isDisputed(newest: Choice, held: readonly Holding[], config: Config, isAgain: boolean): boolean {
+export function isDisputed(newest: Choice, held: readonly Holding[], config: Config, isRetry: boolean): boolean {
   if (!newest.cell.live && !held.some((one) => one.chosen && sameBallot(one.acceptedAt, newest.acceptedAt)))
     return true;
   const alike = held.filter(({ cell }) => (cell?.live === true) === newest.cell.live).length;
   if (alike === held.length && !newest.fast) return false;
-  return !knownChosen(newest, held, config) || (!isAgain && alike < quorumSize(config.size));
+  return !knownChosen(newest, held, config) || (!isRetry && alike < quorumSize(config.size));
 }
 
 /** The most entries processed per event loop turn. A page of a large table has thousands. */
-export const ENTRIES_A_TURN = 500;
+export const ENTRIES_PER_TURN = 500;
 
 /** Collects a page from `KeyTable.from`, yielding to the event loop in between. */
-export async function gatherPart(walk: Iterator<KeyedEntry, number>, env: Env): Promise<KeysPart> {
+export async function gatherKeysPage(walk: Iterator<KeyedEntry, number>, env: Env): Promise<KeysPage> {
   const entries: KeyedEntry[] = [];
   for (let step = walk.next(); ; step = walk.next()) {
     if (step.done === true) return { next: step.value, entries };
-    if (entries.push(step.value) % ENTRIES_A_TURN === 0) await afterTurn(env);
+    if (entries.push(step.value) % ENTRIES_PER_TURN === 0) await afterTurn(env);
   }
 }
 
 /** How long a caller waits for a page from a remote member. */
-export const PART_MS = 2000;
+export const PAGE_TIMEOUT_MS = 2000;
 /** The size limit for all queued requests. Further requests are dropped, which their callers treat as a lost reply. */
 const WAITING_BYTES_MAX = 2 ** 25;
 /** An upper estimate of the memory that a queued request takes. */
-const ASKER_BYTES = 2048;
+const REQUEST_BYTES = 2048;
 const TURN_MS = 2;
 
-interface Wish {
+interface QueuedRequest {
   readonly selector: Selector | null;
   readonly atMs: number;
-  readonly answer: (part: Uint8Array) => void;
+  readonly answer: (page: Uint8Array) => void;
 }
 
 /**
@@ -81,26 +89,26 @@ interface Wish {
  */
 export class Lister {
   readonly #env: Env;
-  readonly #gather: (from: number) => Promise<KeysPart>;
-  readonly #waiting: Map<number, Wish[]> = new Map();
+  readonly #gather: (from: number) => Promise<KeysPage>;
+  readonly #waiting: Map<number, QueuedRequest[]> = new Map();
   #bytes = 0;
   #isBusy = false;
   /** The time at which the lister last resumed after yielding to the event loop. */
-  #turnMs = 0;
+  #resumedAtMs = 0;
 
-  constructor(env: Env, gather: (from: number) => Promise<KeysPart>) {
+  constructor(env: Env, gather: (from: number) => Promise<KeysPage>) {
     this.#env = env;
     this.#gather = gather;
   }
 
   /** Queues a request for the page that starts at the shard `from`. Rejects if `gather` or any `answer` throws. */
-  async ask(from: number, prefix: Key | null, answer: Wish['answer']): Promise<void> {
+  async request(from: number, prefix: Key | null, answer: QueuedRequest['answer']): Promise<void> {
     const selector = prefix === null ? null : ({ kind: 'prefix', prefix } as const);
     if (this.#bytes + bytesOf(selector) > WAITING_BYTES_MAX) return;
     this.#bytes += bytesOf(selector);
-    const wishes = this.#waiting.get(from) ?? [];
-    wishes.push({ selector, atMs: this.#env.now(), answer });
-    this.#waiting.set(from, wishes);
+    const requests = this.#waiting.get(from) ?? [];
+    requests.push({ selector, atMs: this.#env.now(), answer });
+    this.#waiting.set(from, requests);
     if (this.#isBusy) return;
     this.#isBusy = true;
     // The iteration also visits the entries that are added to the Map meanwhile.
@@ -111,31 +119,31 @@ export class Lister {
     this.#isBusy = false;
   }
 
-  async #serve(from: number, wishes: readonly Wish[]): Promise<void> {
+  async #serve(from: number, requests: readonly QueuedRequest[]): Promise<void> {
     const env = this.#env;
     let narrow: Narrow | null = null;
-    for (const { selector, atMs, answer } of wishes) {
-      if (env.now() - atMs < PART_MS) {
-        narrow ??= narrowing(await this.#gather(from), wishes.length);
-        answer(writePart(narrow(selector), selector));
+    for (const { selector, atMs, answer } of requests) {
+      if (env.now() - atMs < PAGE_TIMEOUT_MS) {
+        narrow ??= narrowing(await this.#gather(from), requests.length);
+        answer(writeKeysPage(narrow(selector), selector));
       }
       this.#bytes -= bytesOf(selector);
-      if (env.now() - this.#turnMs < TURN_MS) continue;
+      if (env.now() - this.#resumedAtMs < TURN_MS) continue;
       await afterTurn(env);
-      this.#turnMs = env.now();
+      this.#resumedAtMs = env.now();
     }
   }
 }
 
 /** Returns a subset of a page that contains at least the selected keys. */
-type Narrow = (selector: Selector | null) => KeysPart;
+type Narrow = (selector: Selector | null) => KeysPage;
 
 /** From this number of requests on, sorting the page once is cheaper than scanning it for each request. */
-const SORTED_FROM = 16;
+const SORT_REQUESTS_MIN = 16;
 
-function narrowing(part: KeysPart, askers: number): Narrow {
-  if (askers < SORTED_FROM) return () => part;
-  const sorted = part.entries.map((entry) => ({ body: bodyOf(entry[0]), entry }));
+function narrowing(page: KeysPage, requestCount: number): Narrow {
+  if (requestCount < SORT_REQUESTS_MIN) return () => page;
+  const sorted = page.entries.map((entry) => ({ body: bodyOf(entry[0]), entry }));
   sorted.sort((a, b) => (a.body < b.body ? -1 : 1));
   return (selector) => {
     const start = selector === null ? '' : commonPart(selector);
@@ -147,18 +155,18 @@ function narrowing(part: KeysPart, askers: number): Narrow {
     }
     let end = low;
     while (sorted[end]?.body.startsWith(start) === true) end += 1;
-    return { next: part.next, entries: sorted.slice(low, end).map(({ entry }) => entry) };
+    return { next: page.next, entries: sorted.slice(low, end).map(({ entry }) => entry) };
   };
 }
 
 function bytesOf(selector: Selector | null): number {
-  return ASKER_BYTES + (selector?.kind === 'prefix' ? selector.prefix.length : 0);
+  return REQUEST_BYTES + (selector?.kind === 'prefix' ? selector.prefix.length : 0);
 }
 
 /** A cell without its value, lifetime and older history. The fields are listed because spreads are slow on Node 20. */
-export function headOf({ live, once, created, history, historyCut, guard }: Cell): Cell {
+export function withoutValue({ live, once, created, history, historyCut, fencing: guard }: Cell): Cell {
   const head = { live, once, value: null, created, bind: null, history: history.slice(0, 1), historyCut };
-  return guard === undefined ? head : { ...head, guard };
+  return guard === undefined ? head : { ...head, fencing: guard };
 }
 
 /**
@@ -166,13 +174,13 @@ export function headOf({ live, once, created, history, historyCut, guard }: Cell
  *
  * @throws `bad_frame` if the page is malformed or does not match the request
  */
-export function readPart(bytes: unknown, from = 0, selector: Selector | null = null): KeysPart {
-  const part = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
-  if (part.next <= from) throw malformed('the key listing cursor did not advance');
+export function readKeysPage(bytes: unknown, from = 0, selector: Selector | null = null): KeysPage {
+  const page = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
+  if (page.next <= from) throw malformed('the key listing cursor did not advance');
   const selects = selector === null ? null : selectsOf(selector);
-  for (const entry of part.entries) {
+  for (const entry of page.entries) {
     assertEntry(entry);
     if (selects?.(entry[0]) === false) throw malformed('a key listing contains a key that was not requested');
   }
-  return part;
+  return page;
 }

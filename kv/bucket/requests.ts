@@ -15,8 +15,8 @@ import { sameBallot } from '../paxos/ballot.ts';
 import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';
-import { fenceChange, guarded } from '../paxos/guard.ts';
-import type { Guard, Lifetime } from '../paxos/messages.ts';
+import { fenceChange, withFencing } from '../paxos/guard.ts';
+import type { FencingRecord, Lifetime } from '../paxos/messages.ts';
 import { sized } from './admission.ts';
 import {
   FieldReader,
@@ -25,26 +25,26 @@ import {
   readCell,
   readCount,
   readFlag,
-  readGuard,
+  readFencing,
   readLifetime,
   readText,
   writeBallot,
   writeCell,
   writeCount,
   writeFlag,
-  writeGuard,
+  writeFencing,
   writeLifetime,
   writeText,
 } from '../storage/fields.ts';
 
-interface Asked {
+interface BaseRequest {
   readonly key: string;
   readonly timeoutMs: number;
 }
 
 /** `guard` is the lock and token of a fenced write, or null. */
-interface Guarded extends Asked {
-  readonly guard: Guard | null;
+interface FencedRequest extends BaseRequest {
+  readonly guard: FencingRecord | null;
 }
 
 interface Urgency {
@@ -54,23 +54,24 @@ interface Urgency {
 
 /** The operations that any thread of the node can request. */
 export type OperationRequest =
-  | (Guarded & { readonly kind: 'put'; readonly value: string; readonly lifetime: Lifetime | null })
+  | (FencedRequest & { readonly kind: 'put'; readonly value: string; readonly lifetime: Lifetime | null })
   /** A put whose result says whether this operation created the key. */
-  | (Asked & { readonly kind: 'claim'; readonly value: string; readonly lifetime: Lifetime | null })
-  | (Asked & Urgency & { readonly kind: 'get' })
+  | (BaseRequest & { readonly kind: 'claim'; readonly value: string; readonly lifetime: Lifetime | null })
+  | (BaseRequest & Urgency & { readonly kind: 'get' })
   /** Writes a register if its cell is as expected. The outcome has a `Written` as its result, and the current cell. */
-  | (Guarded & {
+  | (FencedRequest & {
       readonly kind: 'write';
       readonly value: string | null;
       readonly lifetime: Lifetime | null | 'kept';
       readonly expected: Expected;
     })
-  | (Guarded & { readonly kind: 'touch'; readonly lifetime: Lifetime | null })
+  | (FencedRequest & { readonly kind: 'touch'; readonly lifetime: Lifetime | null })
   /** Raises the token in the key's fencing record without changing its value. */
-  | (Asked & { readonly kind: 'fence'; readonly guard: Guard });
+  | (BaseRequest & { readonly kind: 'fence'; readonly guard: FencingRecord });
 
 /** The operations for callers on the proposer's thread. They include `change`, because a function cannot be sent. */
-export type LocalRequest = OperationRequest | (Asked & Urgency & { readonly kind: 'change'; readonly change: Change });
+export type LocalRequest =
+  OperationRequest | (BaseRequest & Urgency & { readonly kind: 'change'; readonly change: Change });
 
 /**
  * The outcome of an operation. In addition to the outcomes of the protocol, there are:
@@ -80,16 +81,16 @@ export type LocalRequest = OperationRequest | (Asked & Urgency & { readonly kind
  * - `refused`: the backend cannot store the key.
  */
 export type Settled =
-  Outcome | { readonly kind: 'ended'; readonly wasHere: boolean } | { readonly kind: 'lost' } | Refusal;
+  Outcome | { readonly kind: 'ended'; readonly wasRunning: boolean } | { readonly kind: 'lost' } | Refusal;
 
 export interface Refusal {
   readonly kind: 'refused';
   readonly message: string;
 }
 
-export const ENDED: Settled = { kind: 'ended', wasHere: true };
+export const ENDED: Settled = { kind: 'ended', wasRunning: true };
 export const LOST: Settled = { kind: 'lost' };
-export const ABSENT: Settled = { kind: 'ended', wasHere: false };
+export const ABSENT: Settled = { kind: 'ended', wasRunning: false };
 
 /** Receives the outcome of an operation, exactly once. */
 export type Settle = (settled: Settled) => void;
@@ -100,11 +101,11 @@ const OUTCOMES: Atom = nameAtom('$outcomes');
 const KINDS: readonly OperationRequest['kind'][] = ['get', 'put', 'claim', 'write', 'touch', 'fence'];
 
 export function createOperationOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
-  const operation = createOf(request, env, nowMs, settle);
+  const operation = createByKind(request, env, nowMs, settle);
   return 'value' in request ? sized(operation, valueBytes(request)) : operation;
 }
 
-function createOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
+function createByKind(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
   const deadlineMs = nowMs + request.timeoutMs;
   const isUrgent = 'isUrgent' in request && request.isUrgent;
   switch (request.kind) {
@@ -126,9 +127,9 @@ type ChangeRequest = LocalRequest & { readonly kind: 'write' | 'touch' | 'fence'
 function changeOf(request: ChangeRequest): Change {
   switch (request.kind) {
     case 'write':
-      return guarded(writeChange(request.expected, request.value, request.lifetime), request.guard);
+      return withFencing(writeChange(request.expected, request.value, request.lifetime), request.guard);
     case 'touch':
-      return guarded(touchChange(request.lifetime), request.guard);
+      return withFencing(touchChange(request.lifetime), request.guard);
     case 'fence':
       return fenceChange(request.guard);
     case 'change':
@@ -164,14 +165,14 @@ const VALUE = 2;
 const LIFETIME = 4;
 const KEPT = 8;
 const GUARD = 16;
-const FOR_EVER = 32;
+const NO_TIMEOUT = 32;
 
 export function pushRun(writer: TermWriter, id: number, request: OperationRequest, isCancellable: boolean): void {
   const { kind, key, timeoutMs } = request;
   const value = 'value' in request ? request.value : null;
   const lifetime = 'lifetime' in request ? request.lifetime : null;
   const guard = 'guard' in request ? request.guard : null;
-  const isForEver = timeoutMs > Number.MAX_SAFE_INTEGER;
+  const hasNoTimeout = timeoutMs > Number.MAX_SAFE_INTEGER;
   writeCount(writer, id);
   writer.u8(KINDS.indexOf(kind));
   writer.u8(
@@ -179,13 +180,13 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
       (value !== null ? VALUE : 0) |
       (lifetime === 'kept' ? KEPT : lifetime !== null ? LIFETIME : 0) |
       (guard !== null ? GUARD : 0) |
-      (isForEver ? FOR_EVER : 0),
+      (hasNoTimeout ? NO_TIMEOUT : 0),
   );
   writeText(writer, key);
-  if (!isForEver) writeCount(writer, Math.max(0, Math.ceil(timeoutMs)));
+  if (!hasNoTimeout) writeCount(writer, Math.max(0, Math.ceil(timeoutMs)));
   if (value !== null) writeText(writer, value);
   if (lifetime !== null && lifetime !== 'kept') writeLifetime(writer, lifetime);
-  if (guard !== null) writeGuard(writer, guard);
+  if (guard !== null) writeFencing(writer, guard);
   if (kind !== 'write') return;
   const { expected } = request;
   writer.u8(typeof expected === 'string' ? EXPECTED.indexOf(expected) : EXPECTED.length);
@@ -215,10 +216,10 @@ export function readRuns(
 
 function readRun(reader: FieldReader, kind: OperationRequest['kind'], bits: number): OperationRequest {
   const key = readText(reader);
-  const timeoutMs = (bits & FOR_EVER) !== 0 ? Infinity : readCount(reader);
+  const timeoutMs = (bits & NO_TIMEOUT) !== 0 ? Infinity : readCount(reader);
   const value = (bits & VALUE) === 0 ? null : readText(reader);
   const lifetime = (bits & LIFETIME) === 0 ? null : readLifetime(reader);
-  const guard = (bits & GUARD) === 0 ? null : readGuard(reader);
+  const guard = (bits & GUARD) === 0 ? null : readFencing(reader);
   if (kind === 'get') return { kind, key, timeoutMs };
   if (kind === 'write') {
     const expected = EXPECTED[reader.u8()] ?? readBallot(reader);

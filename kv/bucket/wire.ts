@@ -18,7 +18,7 @@
 import { isPid, isTuple, tuple, type Atom, type Env, type Pid, type RemoteName } from '../../runtime/index.ts';
 import { nameAtom, type TermWriter } from '../../runtime/internal.ts';
 import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messages.ts';
-import { floorAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { lowWaterAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
@@ -74,39 +74,39 @@ const BEHIND = 7;
 const INACTIVE = 8;
 
 /** A 31-bit hash that identifies a member of a bucket in a cluster. */
-export function sealOf(cluster: string, bucket: string, { name, id }: Member): number {
+export function recipientIdOf(cluster: string, bucket: string, { name, id }: Member): number {
   return hashText([cluster, bucket, name, id].join('\n')) >>> 1;
 }
 
 /** The two numbers with which a proposer addresses one member. */
 export interface Addressee {
-  readonly seal: number;
-  readonly ticket: number;
+  readonly recipientId: number;
+  readonly nonce: number;
 }
 
 export function requestTerm(from: Pid, to: Addressee, epoch: number, proposer: number, bytes: Uint8Array): unknown {
-  return tuple(PROTOCOL_VERSION, REQUEST, from, to.seal, to.ticket, epoch, proposer, bytes);
+  return tuple(PROTOCOL_VERSION, REQUEST, from, to.recipientId, to.nonce, epoch, proposer, bytes);
 }
 
-export function replyTerm(ticket: number, place: number, epoch: number, clock: number, bytes: Uint8Array): unknown {
-  return tuple(PROTOCOL_VERSION, REPLY, ticket, place, epoch, clock, bytes);
+export function replyTerm(nonce: number, place: number, epoch: number, clock: number, bytes: Uint8Array): unknown {
+  return tuple(PROTOCOL_VERSION, REPLY, nonce, place, epoch, clock, bytes);
 }
 
 /** Returns an unpredictable 53-bit number. */
-export function createTicket(env: Env): number {
+export function createNonce(env: Env): number {
   const bytes = env.randomBytes(7);
   return bytes.reduce((number, byte) => number * 256 + byte, 0) % 2 ** 53;
 }
 
 /** A member on another node. `to` is the name of its acceptor. */
-export interface FarMember extends Addressee {
+export interface RemoteMember extends Addressee {
   readonly to: RemoteName;
 }
 
 export interface RequestBatch {
   readonly from: Pid;
-  readonly seal: number;
-  readonly ticket: number;
+  readonly recipientId: number;
+  readonly nonce: number;
   readonly epoch: number;
   readonly proposer: number;
   readonly bytes: Uint8Array;
@@ -115,7 +115,7 @@ export interface RequestBatch {
 }
 
 export interface ReplyBatch {
-  readonly ticket: number;
+  readonly nonce: number;
   readonly place: number;
   readonly epoch: number;
   readonly clock: number;
@@ -130,30 +130,30 @@ export interface ReplyBatch {
 export function readRequestTerm(term: unknown): RequestBatch | null {
   if (!isTuple(term) || term[1] !== REQUEST) return null;
   assertVersion(term[0]);
-  const [, , from, seal, ticket, epoch, proposer, bytes] = term;
-  const isHead =
-    term.length === 8 && isPid(from) && isCount(seal) && isCount(ticket) && isCount(epoch) && isCount(proposer);
-  if (!isHead || !(bytes instanceof Uint8Array)) throw malformed('invalid header in a batch of requests');
-  return { from, seal, ticket, epoch, proposer, bytes };
+  const [, , from, recipientId, nonce, epoch, proposer, bytes] = term;
+  const isValidHeader =
+    term.length === 8 && isPid(from) && isCount(recipientId) && isCount(nonce) && isCount(epoch) && isCount(proposer);
+  if (!isValidHeader || !(bytes instanceof Uint8Array)) throw malformed('invalid header in a batch of requests');
+  return { from, recipientId, nonce, epoch, proposer, bytes };
 }
 
 /** The same as `readRequestTerm`, for replies. */
 export function readReplyTerm(term: unknown): ReplyBatch | null {
   if (!isTuple(term) || term[1] !== REPLY) return null;
   assertVersion(term[0]);
-  const [, , ticket, place, epoch, clock, bytes] = term;
+  const [, , nonce, place, epoch, clock, bytes] = term;
   const isPlace =
     term.length === 7 && typeof place === 'number' && Number.isInteger(place) && place >= -1 && place < VOTERS_MAX;
   if (
     !isPlace ||
-    !isCount(ticket) ||
+    !isCount(nonce) ||
     !isCount(epoch) ||
     !isCount(clock) ||
     clock > ROUND_MAX ||
     !(bytes instanceof Uint8Array)
   )
     throw malformed('invalid header in a batch of replies');
-  return { ticket, place, epoch, clock, bytes };
+  return { nonce, place, epoch, clock, bytes };
 }
 
 /** Appends a request. Its ballot must be of the batch's epoch and proposer. */
@@ -163,7 +163,7 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
     case 'prepare': {
       const { fast } = message;
       const code = codeOfPrepare(fast, ballot);
-      pushHead(writer, code, ballot, key);
+      pushHeader(writer, code, ballot, key);
       if (code === PREPARE_FAST) writeCell(writer, fast as Cell);
       else if (code !== PREPARE) {
         const { value, bind } = fast as Cell;
@@ -173,17 +173,17 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
       return;
     }
     case 'accept':
-      pushHead(writer, ACCEPT, ballot, key);
+      pushHeader(writer, ACCEPT, ballot, key);
       // The next ballot is encoded as its distance from this one, and 0 means that there is none.
       writeCount(writer, message.next === null ? 0 : message.next.round - ballot.round);
       return writeCell(writer, message.cell);
     case 'read':
-      return pushHead(writer, READ, ballot, key);
+      return pushHeader(writer, READ, ballot, key);
     case 'chosen':
-      pushHead(writer, CHOSEN, ballot, key);
+      pushHeader(writer, CHOSEN, ballot, key);
       return writeFlag(writer, message.fast);
     case 'purge':
-      return pushHead(writer, FORGET, ballot, key);
+      return pushHeader(writer, FORGET, ballot, key);
   }
 }
 
@@ -193,7 +193,7 @@ function codeOfPrepare(fast: Cell | null, ballot: Ballot): number {
   return fast.bind === null ? PREPARE_NEW : PREPARE_NEW_BOUND;
 }
 
-function pushHead(writer: TermWriter, code: number, { round }: Ballot, key: string): void {
+function pushHeader(writer: TermWriter, code: number, { round }: Ballot, key: string): void {
   writer.u8(code);
   writeCount(writer, round);
   writeText(writer, key);
@@ -223,8 +223,8 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case PREPARE_FAST:
       return { kind: 'prepare', epoch, key, ballot, fast: readCell(reader) };
     case ACCEPT: {
-      const above = readCount(reader);
-      const next = above === 0 ? null : { epoch, round: ballot.round + above, proposer };
+      const distance = readCount(reader);
+      const next = distance === 0 ? null : { epoch, round: ballot.round + distance, proposer };
       if (next !== null && next.round > ROUND_MAX) throw malformed('the next ballot of an Accept is out of range');
       return { kind: 'accept', epoch, key, ballot, cell: readCell(reader), next };
     }
@@ -233,7 +233,7 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case CHOSEN:
       return { kind: 'chosen', epoch, key, ballot, fast: readFlag(reader) };
     case FORGET:
-      return { kind: 'purge', epoch, key, ballot, floor: floorAbove(ballot) };
+      return { kind: 'purge', epoch, key, ballot, lowWater: lowWaterAbove(ballot) };
     default:
       throw malformed('unknown request code');
   }
@@ -266,12 +266,12 @@ export function pushReply(writer: TermWriter, message: RegisterReply): void {
   } else if (message.kind === 'state') writeHolding(writer, message);
   else if (message.kind === 'nack') {
     writeBallot(writer, message.promised);
-    writeBallot(writer, message.floor);
+    writeBallot(writer, message.lowWater);
   } else if (message.kind === 'oldEpoch') writer.term(message.config);
 }
 
 /** An attempt that is waiting for replies. */
-export interface Asked {
+export interface PendingAttempt {
   readonly ballot: Ballot;
 }
 
@@ -283,7 +283,7 @@ export interface Asked {
  */
 export function readReplies(
   batch: ReplyBatch,
-  asked: ReadonlyMap<number, Asked>,
+  pending: ReadonlyMap<number, PendingAttempt>,
   take: (message: RegisterReply) => void,
   onLate?: (round: number) => void,
 ): void {
@@ -292,10 +292,10 @@ export function readReplies(
   while (!reader.isAtEnd) {
     const code = reader.u8();
     const round = readRound(reader);
-    const question = asked.get(round);
-    const reply = readReply(reader, batch, code, question?.ballot ?? { epoch, round, proposer: 0 });
+    const attempt = pending.get(round);
+    const reply = readReply(reader, batch, code, attempt?.ballot ?? { epoch, round, proposer: 0 });
     if ((reply.kind === 'promise' || reply.kind === 'state') && reply.cell !== null) assertCell(reply.cell);
-    if (question !== undefined || code === OLD_EPOCH || code === BEHIND) take(reply);
+    if (attempt !== undefined || code === OLD_EPOCH || code === BEHIND) take(reply);
     else onLate?.(round);
   }
 }
@@ -306,7 +306,7 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
     case TAKEN:
       return { kind: 'taken', from, epoch, ballot, clock };
     case PROMISE: {
-      const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
+      const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = readHolding(reader);
       const observed = readBallot(reader);
       return {
         kind: 'promise',
@@ -319,17 +319,29 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
         cell,
         chosen,
         acceptedEpoch,
-        floorBefore,
+        lowWaterBefore,
         seen: isZero(observed) ? null : observed,
       };
     }
     case ACCEPTED:
       return { kind: 'accepted', from, epoch, ballot, clock };
     case NACK:
-      return { kind: 'nack', from, epoch, ballot, clock, promised: readBallot(reader), floor: readBallot(reader) };
+      return { kind: 'nack', from, epoch, ballot, clock, promised: readBallot(reader), lowWater: readBallot(reader) };
     case STATE: {
-      const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
-      return { kind: 'state', from, epoch, ballot, clock, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore };
+      const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = readHolding(reader);
+      return {
+        kind: 'state',
+        from,
+        epoch,
+        ballot,
+        clock,
+        acceptedAt,
+        fast,
+        cell,
+        chosen,
+        acceptedEpoch,
+        lowWaterBefore,
+      };
     }
     case OLD_EPOCH:
       return { kind: 'oldEpoch', from, epoch, ballot, clock, config: readConfig(reader.term()) };
@@ -348,7 +360,7 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
  */
 function isNewCell(cell: Cell, b: Ballot): boolean {
   const isNew = cell.once && cell.history.length === 0 && sameBallot(cell.created, b) && isZero(cell.historyCut);
-  return isNew && cell.guard === undefined && cell.value !== null;
+  return isNew && cell.fencing === undefined && cell.value !== null;
 }
 
 const NO_HISTORY: readonly Ballot[] = [];

@@ -1,6 +1,6 @@
 /** The registered names of the store's node-wide processes, and helpers that send casts and log messages to them. */
 import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
-import { GEN_CAST, nameAtom, nobodyOf, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { GEN_CAST, nameAtom, placeholderPid, tuple2, type Scheduler } from '../../runtime/internal.ts';
 
 /** The registered name of the cluster service. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
@@ -15,9 +15,9 @@ export type StoreLogCode = (typeof STORE_LOG_CODES)[number];
  * Runs the handler of a message from another node. A message that is malformed or has another protocol version is
  * dropped and logged, because it must not crash a process that votes.
  */
-export function takeOrDrop(self: Self, bucket: string, take: () => void): void {
+export function handleOrDrop(self: Self, bucket: string, handle: () => void): void {
   try {
-    take();
+    handle();
   } catch (error) {
     if (!hasCode(error, 'bad_frame')) throw error;
     castTo(self, CLUSTER, {
@@ -40,9 +40,9 @@ export function castTo(self: Self, name: Atom, message: unknown): void {
 }
 
 /** Logs a problem through the cluster service, which limits repeated messages. The caller need not be a process. */
-export function tellTrouble(at: Scheduler, code: StoreLogCode, text: string): void {
+export function logStoreError(at: Scheduler, code: StoreLogCode, text: string): void {
   const to = at.whereis(CLUSTER);
-  if (to !== undefined) at.send(nobodyOf(at), to, castTerm({ kind: 'trouble', code, text }));
+  if (to !== undefined) at.send(placeholderPid(at), to, castTerm({ kind: 'trouble', code, text }));
 }
 
 export const START_WATCH: Atom = nameAtom('$start');
@@ -52,5 +52,5 @@ export const START_WATCH: Atom = nameAtom('$start');
  */
 export function reportStartStep(at: Scheduler, what: string): void {
   const watch = at.whereis(START_WATCH);
-  if (watch !== undefined) at.send(nobodyOf(at), watch, what);
+  if (watch !== undefined) at.send(placeholderPid(at), watch, what);
 }

@@ -47,8 +47,8 @@ export async function createBoundedServer(onRequest: RequestListener): Promise<S
   server.on('connection', (socket: Socket) => {
     open.set(socket.unref(), limitInput(socket));
     socket.once('close', () => open.delete(socket));
-    const [longestSilent = socket] = open.keys();
-    if (open.size > CONNECTIONS_MAX) open.delete(longestSilent.destroy());
+    const [longestIdle = socket] = open.keys();
+    if (open.size > CONNECTIONS_MAX) open.delete(longestIdle.destroy());
   });
   return server.unref();
 }

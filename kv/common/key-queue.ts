@@ -3,7 +3,7 @@
  * fail and retry, which takes O(n²) attempts. The queue is only an optimization, and safety does not depend on it.
  * Callers of `once` use it too, so that only one of them per thread requests the lock.
  */
-import { Line, onAbort, type Scheduler } from '../../runtime/internal.ts';
+import { FifoSet, onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { KeyMap } from '../key-map.ts';
 
 /** The scheduler of a thread, or a backend. Each owner has its own queues. */
@@ -17,12 +17,12 @@ const SPARE_MS_MAX = 250;
 const SPARE_SHARE = 0.1;
 
 /** A key has an entry while an operation has its turn. The entry is null until another operation waits. */
-const queuesByOwner: WeakMap<Owner, Map<string, Line<Offer> | null>> = new WeakMap();
+const queuesByOwner: WeakMap<Owner, Map<string, FifoSet<Offer> | null>> = new WeakMap();
 
 /** The place of one operation in the queue of its key. */
 export class KeyTurn {
   readonly #owner: Owner;
-  readonly #queues: Map<string, Line<Offer> | null>;
+  readonly #queues: Map<string, FifoSet<Offer> | null>;
   readonly #name: string;
   #isHeld = false;
 
@@ -49,7 +49,7 @@ export class KeyTurn {
     spareMs: number = Math.min(SPARE_MS_MAX, timeoutMs * SPARE_SHARE),
   ): Promise<boolean> {
     const { env } = this.#owner;
-    const queue = this.#queues.get(this.#name) ?? new Line<Offer>();
+    const queue = this.#queues.get(this.#name) ?? new FifoSet<Offer>();
     this.#queues.set(this.#name, queue);
     const latestMs = env.now() + timeoutMs - spareMs;
     return new Promise((resolve) => {

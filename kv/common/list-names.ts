@@ -1,6 +1,6 @@
 /** Formats lists of node names and counts for messages. */
 
-export function list(names: readonly string[]): string {
+export function listNames(names: readonly string[]): string {
   if (names.length === 0) return 'no node';
   if (names.length === 1) return names[0] as string;
   return `${names.slice(0, -1).join(', ')} and ${names.at(-1) ?? ''}`;

@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../errors.ts';
 import { invalid } from '../key.ts';
-import { isFlag, isWait, type Shape } from './shape.ts';
+import { isBoolean, isDuration, type Shape } from './shape.ts';
 
 /** `expected` completes the sentence "<option> must be ...". An option that is undefined is always valid. */
 export type OptionRule = readonly [isValid: Shape, expected: string];
@@ -12,8 +12,8 @@ export type OptionRules = Readonly<Record<string, OptionRule>>;
 
 /** For an option that takes any value, or that the caller checks itself. */
 export const ANY: OptionRule = [() => true, 'anything'];
-export const BOOLEAN: OptionRule = [isFlag, 'true or false'];
-export const DURATION: OptionRule = [isWait, 'a number of milliseconds'];
+export const BOOLEAN: OptionRule = [isBoolean, 'true or false'];
+export const DURATION: OptionRule = [isDuration, 'a number of milliseconds'];
 export const SIGNAL: OptionRule = [(value) => value instanceof AbortSignal, 'an AbortSignal'];
 export const POSITIVE_INTEGER: OptionRule = [
   (value) => Number.isSafeInteger(value) && isPositive(value),

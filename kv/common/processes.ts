@@ -23,7 +23,7 @@ export function markInternal(self: Self): void {
 }
 
 /** Runs application code, which may end its process, in a separate process that ends with `self`. */
-export function runApart<T>(self: Self, fn: (own: Self) => T | Promise<T>): Promise<T> {
+export function runInHelper<T>(self: Self, fn: (own: Self) => T | Promise<T>): Promise<T> {
   return runProcess(innerOf(self).scheduler, (own) => {
     const unlisten = onAbort(self.signal, () => own.exit(own.pid, Exit.kill));
     onAbort(own.signal, unlisten);

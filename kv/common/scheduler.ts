@@ -1,7 +1,7 @@
 /** Finds the scheduler of the caller, and reports `no_node` in the form of the store's errors. */
 import {
   noNode as noRuntimeNode,
-  presentEnv,
+  currentEnv,
   refuseNextTurn,
   runningScheduler,
   type Scheduler,
@@ -9,7 +9,7 @@ import {
 import { StoreError } from '../errors.ts';
 
 /** @throws `no_node` */
-export function presentScheduler(): Scheduler {
+export function currentScheduler(): Scheduler {
   const at = runningScheduler();
   if (at === null) throw noNode();
   return at;
@@ -17,7 +17,7 @@ export function presentScheduler(): Scheduler {
 
 /** Rejects in the next turn, so that a retry loop after a shutdown does not block the event loop. */
 export function refuseNoNode(): Promise<never> {
-  return refuseNextTurn(presentEnv(), noNode());
+  return refuseNextTurn(currentEnv(), noNode());
 }
 
 function noNode(): StoreError {

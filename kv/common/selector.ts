@@ -11,13 +11,13 @@
  */
 import { addTo, canonicalKey, nameAtom, removeFrom } from '../../runtime/internal.ts';
 import { encodeKey, invalid, type Checked } from '../key.ts';
-import { isText, union, type Shape } from './shape.ts';
+import { isString, union, type Shape } from './shape.ts';
 
 /** Both `key` and `prefix` are in the canonical encoding. */
 export type Selector =
   { readonly kind: 'key'; readonly key: string } | { readonly kind: 'prefix'; readonly prefix: string };
 
-export const isSelector: Shape = union({ key: { key: isText }, prefix: { prefix: isText } });
+export const isSelector: Shape = union({ key: { key: isString }, prefix: { prefix: isString } });
 
 export type Selects = (key: string) => boolean;
 
@@ -27,15 +27,15 @@ const LARGE_TUPLE = 'i';
 const LIST = 'l';
 const NIL = 'j';
 /** The tag of the tuples that encode JavaScript-only values, such as a Date. A tuple prefix must not select those. */
-const MARK: string = canonicalKey(nameAtom('$js'));
+const JS_TAG: string = canonicalKey(nameAtom('$js'));
 
 /** Validates and encodes a prefix. `path` names the prefix in errors. */
 export function createPrefix(prefix: unknown, path: string): Checked<Selector> {
   const encoded = encodeKey(prefix);
   if (!encoded.ok) return invalid(encoded.path.replace('key', path), encoded.message);
   const key = encoded.value;
-  const isMarked = headSize(key) > 0 && key.startsWith(MARK, headSize(key));
-  if (isMarked || ![BINARY, SMALL_TUPLE, LARGE_TUPLE, LIST, NIL].includes(key.charAt(0)))
+  const isJsValue = headerSize(key) > 0 && key.startsWith(JS_TAG, headerSize(key));
+  if (isJsValue || ![BINARY, SMALL_TUPLE, LARGE_TUPLE, LIST, NIL].includes(key.charAt(0)))
     return invalid(path, 'a prefix must be a string, or an array or tuple with the first elements of the keys');
   return { ok: true, value: { kind: 'prefix', prefix: key } };
 }
@@ -45,7 +45,7 @@ export function commonPart(selector: Selector): string {
   if (selector.kind === 'key') return selector.key;
   const { prefix } = selector;
   if (prefix === NIL) return '';
-  return prefix.slice(headSize(prefix), prefix.charAt(0) === LIST ? -NIL.length : undefined);
+  return prefix.slice(headerSize(prefix), prefix.charAt(0) === LIST ? -NIL.length : undefined);
 }
 
 export function selectsOf(selector: Selector): Selects {
@@ -60,21 +60,21 @@ export function selectsOf(selector: Selector): Selects {
       return beginsWith(LIST, elements);
     default: {
       const [small, large] = [beginsWith(SMALL_TUPLE, elements), beginsWith(LARGE_TUPLE, elements)];
-      return (key) => (small(key) || large(key)) && !key.startsWith(MARK, headSize(key));
+      return (key) => (small(key) || large(key)) && !key.startsWith(JS_TAG, headerSize(key));
     }
   }
 }
 
 /** An encoded key without its header. */
 export function bodyOf(key: string): string {
-  return key.slice(headSize(key));
+  return key.slice(headerSize(key));
 }
 
 /** Only this many characters of a prefix are indexed. Prefixes that differ later are tested one by one. */
 const INDEXED_MAX = 256;
 
 /** An index of items by prefix. Among thousands of prefixes, it finds the few that may select a key. */
-export class Prefixes<T> {
+export class PrefixIndex<T> {
   /** The items by the length of their indexed prefix, and then by that prefix. */
   readonly #lengths: Map<number, Map<string, Set<T>>> = new Map();
 
@@ -94,7 +94,7 @@ export class Prefixes<T> {
 
   candidates(key: string): T[] {
     const found: T[] = [];
-    const from = headSize(key);
+    const from = headerSize(key);
     for (const [length, starts] of this.#lengths)
       starts.get(key.slice(from, from + length))?.forEach((item) => found.push(item));
     return found;
@@ -102,10 +102,10 @@ export class Prefixes<T> {
 }
 
 function beginsWith(tag: string, elements: string): Selects {
-  return (key) => key.startsWith(tag) && key.startsWith(elements, headSize(key));
+  return (key) => key.startsWith(tag) && key.startsWith(elements, headerSize(key));
 }
 
 /** The length of the header of a binary, tuple or list: its tag and its size field. */
-function headSize(key: string): number {
+function headerSize(key: string): number {
   return key.charAt(0) === SMALL_TUPLE ? 2 : 5;
 }

@@ -4,10 +4,10 @@ import { isName } from '../key.ts';
 
 export type Shape = (value: unknown) => boolean;
 
-export const isText: Shape = (value) => typeof value === 'string';
-export const isFlag: Shape = (value) => typeof value === 'boolean';
+export const isString: Shape = (value) => typeof value === 'string';
+export const isBoolean: Shape = (value) => typeof value === 'boolean';
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
-export const isWait: Shape = (value) => typeof value === 'number' && value >= 0;
+export const isDuration: Shape = (value) => typeof value === 'number' && value >= 0;
 export { isName, isPid };
 
 export function object(fields: Readonly<Record<string, Shape>>): Shape {
@@ -27,7 +27,7 @@ export function union(
   shapeOf: typeof object = object,
 ): Shape {
   const shapes = new Map<unknown, Shape>();
-  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, shapeOf({ ...fields, kind: isText }));
+  for (const [kind, fields] of Object.entries(kinds)) shapes.set(kind, shapeOf({ ...fields, kind: isString }));
   return (value) => isObject(value) && shapes.get(value['kind'])?.(value) === true;
 }
 

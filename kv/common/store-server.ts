@@ -17,7 +17,7 @@ import {
   type RequestOf,
 } from '../../supervisors/index.ts';
 import { StateError } from '../errors.ts';
-import { tellTrouble } from './cast.ts';
+import { logStoreError } from './cast.ts';
 import { markInternal } from './processes.ts';
 import type { Shape } from './shape.ts';
 
@@ -31,8 +31,8 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   unknown,
   InitArgs
 > {
-  protected abstract readonly asks: Shape;
-  protected abstract readonly tells: Shape;
+  protected abstract readonly callShape: Shape;
+  protected abstract readonly castShape: Shape;
   #refusedCount = 0;
 
   /** Subclasses implement these three methods instead of `init`, `handleCall` and `handleCast`. */
@@ -55,13 +55,13 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     from: From<Requests['reply']>,
     state: State,
   ): MaybePromise<CallResult<State, Requests['reply']>> {
-    if (this.asks(request)) return this.onCall(request, from, state);
+    if (this.callShape(request)) return this.onCall(request, from, state);
     this.#reportRefusal();
     return Next.reply(REFUSED as Requests['reply'], state);
   }
 
   override handleCast(message: Cast, state: State): MaybePromise<CastResult<State>> {
-    if (this.tells(message)) return this.onCast(message, state);
+    if (this.castShape(message)) return this.onCast(message, state);
     this.#reportRefusal();
     return Next.noreply(state);
   }
@@ -71,7 +71,11 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
     const count = ++this.#refusedCount;
     if (!Number.isInteger(Math.log10(count))) return;
     const name = innerOf(this.self).registeredName?.name ?? this.constructor.name;
-    tellTrouble(innerOf(this.self).scheduler, 'cluster_error', `${name} refused a malformed message (${count} so far)`);
+    logStoreError(
+      innerOf(this.self).scheduler,
+      'cluster_error',
+      `${name} refused a malformed message (${count} so far)`,
+    );
   }
 }
 

@@ -10,7 +10,7 @@ import { stateOfHolder } from '../../supervisors/start/start.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { KeyMap } from '../key-map.ts';
 import { STOPPING } from '../common/cast.ts';
-import { presentScheduler } from '../common/scheduler.ts';
+import { currentScheduler } from '../common/scheduler.ts';
 import { pause } from '../common/waiting.ts';
 import { acquire } from './locks/acquire.ts';
 import type { LockHold } from './locks/hold.ts';
@@ -34,7 +34,7 @@ export function installGlobalNames(): () => void {
 }
 
 async function whereis(name: unknown): Promise<Pid | undefined> {
-  const at = presentScheduler();
+  const at = currentScheduler();
   if (isStopping(at) && at.whereis(LOCK_SERVER) === undefined) return undefined;
   const pid = (await currentHolder(at, lockKey(OPERATION, 'global', name)))?.pid;
   return pid?.nodeAtom === at.nodeName && !at.isAlive(pid) ? undefined : pid;

@@ -1,7 +1,7 @@
 /** Leader election. The leader is the holder of a lock, and its entry in the lock's queue carries its value. */
 import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
 import type { RegisterKey } from '../backends/registers.ts';
-import { accepted, decodeValue, encodeValue } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
 import { within } from '../common/waiting.ts';
 import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../common/options.ts';
@@ -187,7 +187,7 @@ function infoOf<T>(holder: QueueEntry | null): LeaderInfo<T> | null {
 
 /** The queue holds the value as bytes, so other candidates copy it without decoding it. @throws `invalid_value` */
 function encodeLeaderValue(operation: string, value: unknown): Uint8Array {
-  const encoded = accepted(operation, encodeValue(value));
+  const encoded = unwrapChecked(operation, encodeValue(value));
   if (encoded.length <= VALUE_BYTES_LIMIT) return new Uint8Array(Buffer.from(encoded, 'latin1'));
   throw coordinationError('leader_value_too_large', 'not-applied', {
     operation,

@@ -5,7 +5,7 @@ import {
   logChannel,
   LogLimit,
   logLine,
-  nobodyOf,
+  placeholderPid,
   warn,
   type EventOf,
   type LogTable,
@@ -111,9 +111,9 @@ const limits: WeakMap<Scheduler, Map<string, LogLimit>> = new WeakMap();
 
 /** Writes a line from any thread. Each code has its own rate limit, because thousands of keys may share one fault. */
 export function log(at: Scheduler, event: EventOf<CoordinationLogFields>): void {
-  const ofThread = limits.get(at) ?? new Map<string, LogLimit>();
-  const limit = ofThread.get(event.code) ?? new LogLimit(() => at.env.now());
-  limits.set(at, ofThread.set(event.code, limit));
+  const threadLimits = limits.get(at) ?? new Map<string, LogLimit>();
+  const limit = threadLimits.get(event.code) ?? new LogLimit(() => at.env.now());
+  limits.set(at, threadLimits.set(event.code, limit));
   const line = logLine(COORDINATION_LOG, at.nodeName.name, event);
-  if (limit.admits(line[1])) logChannel.publish({ creation: nobodyOf(at).creation, line });
+  if (limit.admits(line[1])) logChannel.publish({ creation: placeholderPid(at).creation, line });
 }

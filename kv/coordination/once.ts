@@ -81,7 +81,7 @@ export async function once<T>(
       if (stored !== null) return unbox(stored);
       if (!turn.take() && !(await turn.wait(Infinity, waiting.signal, 0))) continue;
       try {
-        if (caller?.isCutShort === true) throw aborted('not-applied');
+        if (caller?.isInterrupted === true) throw aborted('not-applied');
         const wait = { ...options, timeoutMs: Infinity, signal: waiting.signal };
         const value = await runWithLocks('once', 'once', [lockName], wait, runIfAbsent);
         turn.pass(false);

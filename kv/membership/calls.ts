@@ -8,9 +8,9 @@ import { STORE_LOG_CODES, type StoreLogCode } from '../common/cast.ts';
 import {
   exactly,
   isCount,
-  isFlag,
-  isText,
-  isWait,
+  isBoolean,
+  isString,
+  isDuration,
   listOf,
   object,
   optional,
@@ -46,7 +46,7 @@ export const isClusterCall: Shape = union({
   status: {},
   watchCluster: { pid: isPid },
   request: {
-    timeoutMs: isWait,
+    timeoutMs: isDuration,
     token: optional(isId),
     // Unknown fields are refused, because a shared request becomes part of this node's status unchanged.
     request: union(
@@ -81,11 +81,11 @@ export type ClusterCast =
   | { readonly kind: 'trouble'; readonly code: StoreLogCode; readonly text: string };
 
 export const isClusterCast: Shape = union({
-  bucketUp: { bucket: isName, supervisor: isPid, ephemeral: orNull(isFlag) },
-  watchBucket: { bucket: isText, pid: isPid },
-  withdraw: { token: isText },
-  discovered: { names: isNames, failure: orNull(isText) },
-  trouble: { code: (code) => (STORE_LOG_CODES as readonly unknown[]).includes(code), text: isText },
+  bucketUp: { bucket: isName, supervisor: isPid, ephemeral: orNull(isBoolean) },
+  watchBucket: { bucket: isString, pid: isPid },
+  withdraw: { token: isString },
+  discovered: { names: isNames, failure: orNull(isString) },
+  trouble: { code: (code) => (STORE_LOG_CODES as readonly unknown[]).includes(code), text: isString },
 });
 
 export type ClusterNews =

@@ -26,7 +26,7 @@ import {
 } from '../../supervisors/index.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { CLUSTER, reportStartStep, tellTrouble } from '../common/cast.ts';
+import { CLUSTER, reportStartStep, logStoreError } from '../common/cast.ts';
 import { randomId } from '../common/random-id.ts';
 import type { Shape } from '../common/shape.ts';
 import { StoreServer } from '../common/store-server.ts';
@@ -40,7 +40,7 @@ import { refusal } from './error-messages.ts';
 import { CLUSTER_LOG, type ClusterLogEvent } from './log-messages.ts';
 import { peerTerm, readPeerTerm } from './messages.ts';
 import type { CheckedClusterOptions } from './options.ts';
-import { lastingNames } from './peers.ts';
+import { dialedNames } from './peers.ts';
 import { canSave, type Context, type Effect, type Input, type State } from './state.ts';
 import { standBy } from './standby.ts';
 import { StatusLog } from './status-log.ts';
@@ -66,7 +66,7 @@ export interface ClusterArgs {
   readonly buckets: readonly string[];
 }
 
-interface Asker {
+interface Requester {
   readonly from: From;
   readonly token: string | undefined;
   readonly monitor: Ref;
@@ -74,8 +74,8 @@ interface Asker {
 
 export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, ClusterArgs> {
   static readonly module: string = import.meta.url;
-  protected override readonly asks: Shape = isClusterCall;
-  protected override readonly tells: Shape = isClusterCast;
+  protected override readonly callShape: Shape = isClusterCall;
+  protected override readonly castShape: Shape = isClusterCast;
   #env!: Env;
   #replica!: Replica;
   /** The replica that replaces `#replica` when the input `tookOver` is handled. */
@@ -91,7 +91,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   readonly #peers: Map<NodeName, Pid> = new Map();
   /** The supervisors of the buckets on this node. */
   readonly #supervisors: Map<string, Pid> = new Map();
-  readonly #askers: Map<number, Asker> = new Map();
+  readonly #requesters: Map<number, Requester> = new Map();
   #requestsOpened = 0;
   #transfer: RunningTransfer | null = null;
   #timer: { readonly ref: Ref; readonly afterMs: number } | null = null;
@@ -164,10 +164,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (call.kind === 'transfer')
       return Next.reply(this.#transferServer.answer(from[0], call.expected, call.query), null);
     if (call.kind === 'request') {
-      if (this.#askers.size >= REQUESTS_MAX && from[0].node !== this.self.node)
+      if (this.#requesters.size >= REQUESTS_MAX && from[0].node !== this.self.node)
         return Next.reply(refusal('too_many_requests', { limit: REQUESTS_MAX }), null);
       const id = ++this.#requestsOpened;
-      this.#askers.set(id, { from, token: call.token, monitor: this.self.monitor(from[0]) });
+      this.#requesters.set(id, { from, token: call.token, monitor: this.self.monitor(from[0]) });
       await this.#step({ kind: 'request', id, request: call.request, timeoutMs: call.timeoutMs });
       return Next.noreply(null);
     }
@@ -208,7 +208,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Only quorate nodes may use the names of the cluster. The runtime answers with the reasons of failed dials. */
   async #reserveNames(): Promise<void> {
     const { peers, unreachable } = this.#state;
-    const names = [...lastingNames(this.#state)];
+    const names = [...dialedNames(this.#state)];
     const isUnsettled = unreachable.size > 0 || names.some((name) => peers.get(name)?.status === null);
     if (names.join() === this.#reserved && !isUnsettled) return;
     this.#reserved = isUnsettled ? null : names.join();
@@ -221,7 +221,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     try {
       read = readPeerTerm(term);
     } catch (error) {
-      return tellTrouble(innerOf(this.self).scheduler, 'cluster_error', messageOf(error));
+      return logStoreError(innerOf(this.self).scheduler, 'cluster_error', messageOf(error));
     }
     if (read === null || read.from.node === this.self.node) return;
     const { from, message } = read;
@@ -253,17 +253,17 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     await this.#step({ kind: 'down', name: pid.node });
   }
 
-  async #withdraw(matches: (asker: Asker) => boolean): Promise<void> {
-    for (const [id, asker] of this.#askers) {
-      if (matches(asker) && this.#takeAsker(id)) await this.#step({ kind: 'withdraw', id });
+  async #withdraw(matches: (requester: Requester) => boolean): Promise<void> {
+    for (const [id, requester] of this.#requesters) {
+      if (matches(requester) && this.#takeRequester(id)) await this.#step({ kind: 'withdraw', id });
     }
   }
 
-  #takeAsker(id: number): Asker | undefined {
-    const asker = this.#askers.get(id);
-    if (asker !== undefined) this.self.demonitor(asker.monitor);
-    this.#askers.delete(id);
-    return asker;
+  #takeRequester(id: number): Requester | undefined {
+    const requester = this.#requesters.get(id);
+    if (requester !== undefined) this.self.demonitor(requester.monitor);
+    this.#requesters.delete(id);
+    return requester;
   }
 
   /** Passes an input to the state machine, saves the hard state and performs the effects, as core.ts requires. */
@@ -283,7 +283,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         context.effects.splice(0, Infinity, ...context.effects.filter(({ kind }) => kind === 'answer'));
       }
       if (input?.kind !== 'trouble') this.#adopt();
-      for (const effect of context.effects) this.#carryOut(effect);
+      for (const effect of context.effects) this.#perform(effect);
     }
     this.#publish();
     this.#armTick();
@@ -315,14 +315,14 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#revision += 1;
   }
 
-  #carryOut(effect: Effect): void {
+  #perform(effect: Effect): void {
     const { self } = this;
     switch (effect.kind) {
       case 'send':
         return self.send(tuple2(CLUSTER, nameAtom(effect.to)), peerTerm(self.pid, effect.message));
       case 'answer': {
-        const asker = this.#takeAsker(effect.id);
-        return asker && GenServer.reply(asker.from, effect.answer, { self });
+        const requester = this.#takeRequester(effect.id);
+        return requester && GenServer.reply(requester.from, effect.answer, { self });
       }
       case 'openTables':
         return void this.#openTables();

@@ -1,5 +1,5 @@
 /** Turns the plan and the node statuses into the conditions that a node reports. It decides nothing itself. */
-import { BLOCKED_HERE, isOutOfHandles } from '../../runtime/internal.ts';
+import { LOCALLY_BLOCKED, isOutOfDescriptors } from '../../runtime/internal.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { quorumSize } from '../paxos/quorum.ts';
 import { DIAL_HINTS, type Condition } from './log-messages.ts';
@@ -11,7 +11,7 @@ import { rosterOf, type State } from './state.ts';
 
 const REASON_GROUPS: readonly (readonly [hint: string, reasons: readonly string[]])[] = [
   ['protocol', ['other_version', 'missing_flags', 'bad_handshake', 'bad_frame']],
-  ['blocked', BLOCKED_HERE],
+  ['blocked', LOCALLY_BLOCKED],
   ['timeout', ['setup_timeout', 'unreachable']],
 ];
 
@@ -73,7 +73,7 @@ function refusalConditions(state: State, status: NodeStatus): Condition[] {
 
 function dialConditions({ peers }: State, peer: NodeName, given: string, isolated: boolean): Condition[] {
   const group = REASON_GROUPS.find(([, reasons]) => reasons.includes(given))?.[0];
-  const reason = given.startsWith('tls_') ? 'tls' : isOutOfHandles(given) ? 'files' : (group ?? given);
+  const reason = given.startsWith('tls_') ? 'tls' : isOutOfDescriptors(given) ? 'files' : (group ?? given);
   const isAbsent = peers.get(peer)?.status === null || reason === 'name_twice';
   const isWorthReporting = Object.hasOwn(DIAL_HINTS, reason) && (isolated || !NETWORK_HINTS.includes(reason));
   return isAbsent && isWorthReporting ? [{ code: 'peer_unreachable', peer, reason }] : [];

@@ -1,7 +1,7 @@
 /** The level and text of everything that the membership reports, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
 import type { StoreLogCode } from '../common/cast.ts';
-import { list } from '../common/list-names.ts';
+import { listNames } from '../common/list-names.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import type { Proposal } from './planner.ts';
 
@@ -114,13 +114,13 @@ function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no
   const waiting =
     joining.length === 0
       ? ''
-      : ` ${list(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
+      : ` ${listNames(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
   // A node that runs with a new data directory has the name of a missing member.
   const stopped = nodes.filter((name) => !joining.includes(name));
   const remedy =
     stopped.length > 0
-      ? `Start ${list(stopped)}, or check the network.`
-      : `Restore the former data directory of ${list(nodes)}.`;
+      ? `Start ${listNames(stopped)}, or check the network.`
+      : `Restore the former data directory of ${listNames(nodes)}.`;
   return (
     `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting} ${remedy} ` +
     `Only if their data is permanently lost, run ${FORCE}.`
@@ -130,11 +130,11 @@ function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no
 export const CONDITIONS: LogTable<ConditionFields> = {
   bootstrap_waiting: info(
     (f) =>
-      `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? list(f.nodes) : 'more nodes that join this one'}.`,
+      `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? listNames(f.nodes) : 'more nodes that join this one'}.`,
   ),
   cluster_not_found: info(
     (f) =>
-      `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${list(f.nodes)}` : ''}.`,
+      `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${listNames(f.nodes)}` : ''}.`,
   ),
   no_quorum: warn(noQuorumText),
   voter_unavailable: warn(
@@ -143,23 +143,23 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   ),
   state_unavailable: warn(
     (f) =>
-      `Too few members have complete data. Start or repair ${list(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,
+      `Too few members have complete data. Start or repair ${listNames(f.nodes)}. Only if their data is permanently lost, run ${FORCE}.`,
   ),
   state_lost: error(
     (f) =>
-      `The data of ${list(f.nodes)} is lost, and the other members may lack acknowledged writes. Run ${FORCE} to continue with what is left` +
+      `The data of ${listNames(f.nodes)} is lost, and the other members may lack acknowledged writes. Run ${FORCE} to continue with what is left` +
       `${f.storage === 'memory' ? ', or restart all members to start empty' : ''}.`,
   ),
-  catching_up: info((f) => `State transfer to ${list(f.nodes)} is in progress${progress(f)}.`),
+  catching_up: info((f) => `State transfer to ${listNames(f.nodes)} is in progress${progress(f)}.`),
   new_node_needed: info(() => 'The cluster cannot grow further without another voter. Start a new node.'),
   stop_needed: info((f) => `The cluster shrinks when one of its members stops: ${f.nodes.join(', ')}.`),
-  members_needed: info((f) => `The next configuration would have no quorum. Start ${list(f.nodes)}.`),
-  replacement_unavailable: info((f) => `${list(f.nodes)} cannot take a vote. Start it, or see its log.`),
-  step_pending: info((f) => `${list(f.nodes)} ${STEPS[f.step]}${progress(f)}.`),
-  bucket_without_quorum: warn((f) => `Bucket ${f.bucket} runs on too few voters. Start it on ${list(f.nodes)}.`),
+  members_needed: info((f) => `The next configuration would have no quorum. Start ${listNames(f.nodes)}.`),
+  replacement_unavailable: info((f) => `${listNames(f.nodes)} cannot take a vote. Start it, or see its log.`),
+  step_pending: info((f) => `${listNames(f.nodes)} ${STEPS[f.step]}${progress(f)}.`),
+  bucket_without_quorum: warn((f) => `Bucket ${f.bucket} runs on too few voters. Start it on ${listNames(f.nodes)}.`),
   ephemeral_bucket_waiting: info(
     (f) =>
-      `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${list(f.nodes)}.` : ''}`,
+      `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${listNames(f.nodes)}.` : ''}`,
   ),
   disk_failed: error((f) => `${f.peer} has stopped voting and keeps retrying. ${f.detail}`),
   data_damaged: error(

@@ -5,7 +5,7 @@ import { isName } from '../key.ts';
 import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
 import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';
 import type { Progress } from '../paxos/transfer.ts';
-import { exactly, isCount, isFlag, isText, listOf, object, orNull, union, type Shape } from '../common/shape.ts';
+import { exactly, isCount, isBoolean, isString, listOf, object, orNull, union, type Shape } from '../common/shape.ts';
 import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
 import { FIRST_ROUND_MAX } from './config.ts';
@@ -122,7 +122,7 @@ const hasClusterFields = exactly({
   ...CONFIG_FIELDS,
   prev: orNull(exactly({ ...CONFIG_FIELDS, prev: oneOf(null) })),
   storage: isStorage,
-  destroyed: listOf(exactly({ bucket: isText, epoch: isCount })),
+  destroyed: listOf(exactly({ bucket: isString, epoch: isCount })),
 });
 const isClusterConfig: Shape = (value) => isConfig(value) && hasClusterFields(value);
 
@@ -138,20 +138,20 @@ const isNodeStatus = object({
   startedAt: Number.isFinite,
   initialMembers: isNames,
   clusterSize: isSize,
-  mayBootstrap: isFlag,
+  mayBootstrap: isBoolean,
   storage: isStorage,
   cluster: orNull(isId),
   epoch: isCount,
   lostEpoch: isCount,
-  trouble: orNull(object({ kind: oneOf('failed', 'damaged', 'copied'), detail: isText })),
-  isStopping: isFlag,
-  seesQuorum: isFlag,
+  trouble: orNull(object({ kind: oneOf('failed', 'damaged', 'copied'), detail: isString })),
+  isStopping: isBoolean,
+  seesQuorum: isBoolean,
   missing: isNames,
   overdue: isNames,
   request: orNull(union(SHARED_REQUESTS)),
   copiedKeys: isCount,
-  buckets: listOf(isText),
-  tables: listOf(isText),
+  buckets: listOf(isString),
+  tables: listOf(isString),
   question: isCount,
 });
 

@@ -12,13 +12,13 @@ const STRANGER_DIALS = 5;
 export type Refusal = 'cluster_mismatch' | 'bootstrap_mismatch' | 'duplicate_member_id';
 
 export function peerNamed(state: State, name: NodeName): Peer {
-  const peer = state.peers.get(name) ?? { name, status: null, answers: 0, told: '', dials: 0, dialAtMs: 0 };
+  const peer = state.peers.get(name) ?? { name, status: null, answers: 0, summaryAndAnswer: '', dials: 0, dialAtMs: 0 };
   if (name !== state.hard.name) state.peers.set(name, peer);
   return peer;
 }
 
 /** The nodes that this node keeps dialing, and its own name. */
-export function lastingNames({ hard, settings, join, requests }: State): Set<NodeName> {
+export function dialedNames({ hard, settings, join, requests }: State): Set<NodeName> {
   // The member's name may be that of a dead process, or of the application whose directory was copied to this one.
   if (settings.isLocal) return new Set([hard.name, ...join]);
   const members = [...(hard.config?.members ?? []), ...(hard.config?.prev?.members ?? [])];
@@ -35,7 +35,7 @@ export function onStatus(state: State, message: StatusMessage, context: Context)
   }
   const peer = peerNamed(state, status.name);
   Object.assign(peer, { status, answers, dials: 0, dialAtMs: 0 });
-  if (answers === 0) peer.told = '';
+  if (answers === 0) peer.summaryAndAnswer = '';
   if (config !== null) learn(state, config, context);
   if (status.id === state.hard.id && !isOriginal(state, identityOf(state), status))
     abandonIdentity(state, status, context);
@@ -44,7 +44,7 @@ export function onStatus(state: State, message: StatusMessage, context: Context)
 
 export function onDown(state: State, name: NodeName): void {
   const peer = state.peers.get(name);
-  if (peer !== undefined) Object.assign(peer, { status: null, answers: 0, told: '' });
+  if (peer !== undefined) Object.assign(peer, { status: null, answers: 0, summaryAndAnswer: '' });
 }
 
 /** In local mode, the next voter may appear with the member's id before the connection to the previous one closes. */
@@ -113,14 +113,14 @@ export function areAllInformed({ nodes: [, ...others], peers, question }: State)
 export function announce(state: State, { nowMs, effects }: Context): void {
   const [status, ...others] = state.nodes;
   const summary = JSON.stringify(status);
-  const lasting = lastingNames(state);
+  const lasting = dialedNames(state);
   for (const name of lasting) peerNamed(state, name);
   for (const peer of state.peers.values()) {
     const answers = peer.status?.question ?? 0;
     const lacksConfig = (peer.status?.epoch ?? 0) < status.epoch;
-    const told = `${summary} ${answers}`;
-    if (peer.status !== null ? peer.told === told : nowMs < peer.dialAtMs) continue;
-    if (peer.status !== null) peer.told = told;
+    const summaryAndAnswer = `${summary} ${answers}`;
+    if (peer.status !== null ? peer.summaryAndAnswer === summaryAndAnswer : nowMs < peer.dialAtMs) continue;
+    if (peer.status !== null) peer.summaryAndAnswer = summaryAndAnswer;
     else if (peer.dials < STRANGER_DIALS || lasting.has(peer.name))
       peer.dialAtMs = nowMs + Math.min(DIAL_MS_MAX, DIAL_MS * 2 ** peer.dials++);
     else {

@@ -4,7 +4,7 @@
  * rendered from the plan.
  */
 import type { Member, NodeName } from '../paxos/messages.ts';
-import { placeOf, quorumSize } from '../paxos/quorum.ts';
+import { memberIndexOf, quorumSize } from '../paxos/quorum.ts';
 import { hasMember, isReset, selectSources, transferQuorum } from '../paxos/transfer.ts';
 import type { ClusterConfig } from '../storage/hard-state.ts';
 import { nextConfig, type Step } from './config.ts';
@@ -161,7 +161,7 @@ function planRecovery(roster: Roster, { leaseMs }: Facts): Plan {
 function planRepair(roster: Roster, { discoveryMs, isLocal }: Facts): Plan {
   const lost = roster.nodesThatAre('lost').find((node) => roster.mayJoin(node));
   if (lost !== undefined) return replace(lost, lost);
-  const renamed = roster.nodesThatAre('complete').find((node) => placeOf(roster.config, node) < 0);
+  const renamed = roster.nodesThatAre('complete').find((node) => memberIndexOf(roster.config, node) < 0);
   if (renamed !== undefined)
     return { ...replace(renamed, renamed), copiesFirst: false, delayMs: isLocal ? 0 : RENAME_DELAY_MS + discoveryMs };
   for (const member of roster.membersThatAre('missing')) {

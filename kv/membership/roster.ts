@@ -1,6 +1,6 @@
 /** A configuration combined with the statuses of the connected nodes, which gives the state of each member. */
 import type { Member, NodeName } from '../paxos/messages.ts';
-import { placeOf, quorumSize } from '../paxos/quorum.ts';
+import { memberIndexOf, quorumSize } from '../paxos/quorum.ts';
 import { hasMember, isComplete, mayVote } from '../paxos/transfer.ts';
 import type { ClusterConfig } from '../storage/hard-state.ts';
 import type { NodeStatus } from './messages.ts';
@@ -44,7 +44,7 @@ export class Roster {
 
   /** The members that vote on keys. A renamed member does not until the configuration has its new name. */
   get voters(): NodeStatus[] {
-    return this.healthy.filter((node) => placeOf(this.config, node) >= 0 && mayVote(this.config, node));
+    return this.healthy.filter((node) => memberIndexOf(this.config, node) >= 0 && mayVote(this.config, node));
   }
 
   /** The nodes that could take a vote, the most suitable first. */

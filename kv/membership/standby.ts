@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { hasCode, type Self } from '../../runtime/index.ts';
 import { innerOf, io, isFileAt, messageOf, type IoFile } from '../../runtime/internal.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { tellTrouble } from '../common/cast.ts';
+import { logStoreError } from '../common/cast.ts';
 import { pause } from '../common/waiting.ts';
 import { COOKIE_FILE } from '../storage/cookie-file.ts';
 import { followHolder } from '../storage/directory-lock.ts';
@@ -36,7 +36,7 @@ export async function standBy(self: Self, { dataDir, onVoter, takeOver }: Standb
       break;
     } catch (error) {
       if (signal.aborted || hasCode(error, 'state_in_use')) continue;
-      tellTrouble(scheduler, 'cluster_error', `Cannot take over the data directory: ${messageOf(error)}`);
+      logStoreError(scheduler, 'cluster_error', `Cannot take over the data directory: ${messageOf(error)}`);
       await pause(env, RETRY_MS, signal);
     }
   }

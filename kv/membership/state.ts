@@ -32,7 +32,7 @@ export interface Peer {
   /** The `question` of this node that the status answers. */
   answers: number;
   /** A summary of the last status that was sent to the peer, so that only changes are sent. */
-  told: string;
+  summaryAndAnswer: string;
   /** How often the peer has been dialed since it was last connected. */
   dials: number;
   dialAtMs: number;

@@ -92,7 +92,7 @@ export function statusOf(state: State): ClusterStatus {
     for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
   const mode = state.settings.isLocal ? ({ isLocal: true } as const) : {};
   const common = { node: state.hard.name, ...mode, conditions, waits: describeConditions(conditions) };
-  return { ...common, ...(roster === null ? beforeBootstrap(state) : ofRoster(state, roster)) };
+  return { ...common, ...(roster === null ? beforeBootstrap(state) : factsFromRoster(state, roster)) };
 }
 
 type Facts = Omit<ClusterStatus, 'node' | 'conditions' | 'waits'>;
@@ -104,7 +104,7 @@ function beforeBootstrap(state: State): Facts {
   return { ...nothing, clusterSize, connected, hasQuorum: false, isSettled: false };
 }
 
-function ofRoster(state: State, roster: Roster): Facts {
+function factsFromRoster(state: State, roster: Roster): Facts {
   const { config, nodes, quorum, voters } = roster;
   const { cluster, epoch, size, resetEpoch } = config;
   const members = config.members.map((member) => ({ name: member.name, state: memberState(roster, member, voters) }));

@@ -7,10 +7,10 @@ import { innerOf, messageOf, nameAtom, onAbort, tuple2 } from '../../runtime/int
 import { GenServer } from '../../supervisors/index.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Config, Entry, Key, KeyedEntry } from '../paxos/messages.ts';
-import { merge, type SourceState } from '../paxos/transfer.ts';
+import { applyTransfer, type SourceState } from '../paxos/transfer.ts';
 import { CLUSTER } from '../common/cast.ts';
 import { markInternal } from '../common/processes.ts';
-import { isCount, isText, listOf, object, orNull, type Shape } from '../common/shape.ts';
+import { isCount, isString, listOf, object, orNull, type Shape } from '../common/shape.ts';
 import { readEntry } from '../storage/entry-fields.ts';
 import { FieldReader, malformed, readBallot, readCount } from '../storage/fields.ts';
 import type { KeyTable } from '../storage/keys/key-table.ts';
@@ -28,8 +28,8 @@ const CHANGE_ROUNDS = 3;
 const KEYS_PER_QUERY = 2000;
 const KEY_BYTES_PER_QUERY = 64 * 1024;
 
-const isBuckets = listOf(isText);
-const isChangedKeys = listOf(object({ bucket: isText, key: isText }));
+const isBuckets = listOf(isString);
+const isChangedKeys = listOf(object({ bucket: isString, key: isString }));
 const isPage = object({ bytes: (bytes) => bytes instanceof Uint8Array, next: orNull(isCount) });
 
 export interface TransferJob {
@@ -151,10 +151,15 @@ class TransferClient {
     const { acceptor } = table;
     const states = pages.map(({ bytes }) => readPage(bytes, end));
     for (const key of keys?.slice(0, end) ?? []) {
-      if (acceptor.keys.delete(key)) storage.record(table, { kind: 'purged', key, floor: acceptor.floor });
+      if (acceptor.keys.delete(key)) storage.record(table, { kind: 'purged', key, lowWater: acceptor.lowWater });
     }
-    const changed = merge(acceptor, this.config, states, keys === null ? keysBetween(acceptor.keys, from, end) : []);
-    storage.record(table, { kind: 'lowWater', floor: acceptor.floor, clock: acceptor.clock });
+    const changed = applyTransfer(
+      acceptor,
+      this.config,
+      states,
+      keys === null ? keysBetween(acceptor.keys, from, end) : [],
+    );
+    storage.record(table, { kind: 'lowWater', lowWater: acceptor.lowWater, clock: acceptor.clock });
     for (const key of changed) storage.record(table, { kind: 'entry', key, entry: acceptor.keys.peek(key) as Entry });
     this.#noteProgress(Math.max(...states.map(({ entries }) => entries.length)));
     if (storage.pendingBytes > PENDING_BYTES_MAX) await this.synced();
@@ -205,12 +210,12 @@ function firstKeys(keys: readonly Key[], start: number): Key[] {
 /** The entries below the position `end`. Throws `bad_frame`. */
 export function readPage(bytes: Uint8Array, end: number): SourceState & { entries: KeyedEntry[] } {
   const reader = new FieldReader(bytes);
-  const floor = readBallot(reader);
+  const lowWater = readBallot(reader);
   const entries: KeyedEntry[] = [];
   while (!reader.isAtEnd && readCount(reader) < end) {
     const entry = readEntry(reader);
     assertEntry(entry);
     entries.push(entry);
   }
-  return { floor, entries };
+  return { lowWater, entries };
 }

@@ -7,7 +7,7 @@ import { TermWriter } from '../../runtime/internal.ts';
 import { ZERO } from '../paxos/ballot.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Progress } from '../paxos/transfer.ts';
-import { isCount, isFlag, isText, listOf, orNull, union, type Shape } from '../common/shape.ts';
+import { isCount, isBoolean, isString, listOf, orNull, union, type Shape } from '../common/shape.ts';
 import { writeEntry } from '../storage/entry-fields.ts';
 import { writeBallot, writeCount } from '../storage/fields.ts';
 import type { Replica } from '../storage/replica.ts';
@@ -31,8 +31,8 @@ export type TransferQuery =
   | { readonly kind: 'changes' };
 
 export const isTransferQuery: Shape = union({
-  tables: { track: isFlag },
-  page: { bucket: isText, from: isCount, keys: orNull(listOf(isText)) },
+  tables: { track: isBoolean },
+  page: { bucket: isString, from: isCount, keys: orNull(listOf(isString)) },
   changes: {},
 });
 
@@ -91,7 +91,7 @@ export class TransferServer {
 
   #page(table: Table | undefined, { from, keys }: TransferQuery & { kind: 'page' }): Page {
     const writer = this.#writer;
-    writeBallot(writer, table?.acceptor.floor ?? ZERO);
+    writeBallot(writer, table?.acceptor.lowWater ?? ZERO);
     if (table === undefined) return { bytes: writer.take(), next: null };
     const stored = table.acceptor.keys;
     let last = -1;

@@ -1,7 +1,7 @@
 /** The view of the cluster that the cluster service sends to the processes of a bucket on its node. */
 import type { Config, Member } from '../paxos/messages.ts';
-import { placeOf } from '../paxos/quorum.ts';
-import { isCount, isFlag, isText, listOf, object, optional, orNull, union, type Shape } from '../common/shape.ts';
+import { memberIndexOf } from '../paxos/quorum.ts';
+import { isCount, isBoolean, isString, listOf, object, optional, orNull, union, type Shape } from '../common/shape.ts';
 import { describeConditions } from './log-messages.ts';
 import { isConfig, isMember } from './messages.ts';
 import { memberOf } from './roster.ts';
@@ -34,14 +34,14 @@ export interface ViewCast {
 export const isViewCast: Shape = union({
   view: {
     view: object({
-      bucket: isText,
+      bucket: isString,
       me: orNull(isMember),
       config: orNull(isConfig),
       present: listOf(isMember),
       revision: isCount,
-      isSettled: isFlag,
-      awaitsQuorum: optional(isFlag),
-      waits: orNull(isText),
+      isSettled: isBoolean,
+      awaitsQuorum: optional(isBoolean),
+      waits: orNull(isString),
     }),
   },
 });
@@ -72,7 +72,7 @@ export function viewsOf(state: State, status: ClusterStatus, revision: number): 
 /** Returns the present members as a bit mask of member indexes. */
 export function maskOf(config: Config, { present }: BucketView): number {
   return present.reduce(
-    (mask, member) => (placeOf(config, member) < 0 ? mask : mask | (1 << placeOf(config, member))),
+    (mask, member) => (memberIndexOf(config, member) < 0 ? mask : mask | (1 << memberIndexOf(config, member))),
     0,
   );
 }

@@ -36,9 +36,9 @@ const CLUSTER_FAILED: Atom = nameAtom('$clusterFailed');
 const STOP: Atom = nameAtom('$clusterStop');
 const STOPPED: Atom = nameAtom('$clusterStopped');
 /** A tree stops much faster than this. The limit keeps a stuck tree from blocking the application's shutdown. */
-const STOP_MS = 30_000;
+const STOP_TIMEOUT_MS = 30_000;
 /** How long the root or the cluster service may take to respond. */
-const ROOT_MS = 15_000;
+const REPLY_TIMEOUT_MS = 15_000;
 
 export type BucketSpec = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 
@@ -86,7 +86,7 @@ export async function startClusterRoot(node: LocalNode, tree: TreeOptions, log?:
 async function abandonStart(self: Self, root: Pid): Promise<void> {
   const supervisor = await self.receive(isPid, { timeoutMs: 0, otherwise: null });
   self.exit(supervisor ?? root, Exit.kill);
-  await self.receive(isDown(self.monitor(root)), { timeoutMs: ROOT_MS, otherwise: null });
+  await self.receive(isDown(self.monitor(root)), { timeoutMs: REPLY_TIMEOUT_MS, otherwise: null });
   self.exit(root, Exit.kill);
 }
 
@@ -103,7 +103,7 @@ export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions
     supervisor = await startTree(self, starter, tree);
   } catch (error) {
     await untilUnlocked(self);
-    self.send(starter, tuple2(CLUSTER_FAILED, whyFailed(error)));
+    self.send(starter, tuple2(CLUSTER_FAILED, toStartFailure(error)));
     return;
   }
   self.send(starter, tuple2(CLUSTER_STARTED, self.pid));
@@ -111,7 +111,7 @@ export async function runClusterRoot(self: Self, starter: Pid, tree: TreeOptions
   const isStop = (message: unknown): message is readonly unknown[] =>
     (isTagged(message, STOP, 2) && isPid(message[1])) || isEnd(message);
   const message = await self.receive(isStop);
-  if (!isEnd(message)) await endTree(self, supervisor);
+  if (!isEnd(message)) await stopTree(self, supervisor);
   await untilUnlocked(self);
   if (isEnd(message)) self.exit(message.reason);
   self.send(message[1] as Pid, STOPPED);
@@ -133,12 +133,12 @@ export async function leave(self: Self): Promise<void> {
     { self },
   );
   while ((await ClusterServer.waitResponse(id, { self, timeoutMs: POLL_MS })) === undefined)
-    await ClusterServer.call(service, { kind: 'status' }, { self, timeoutMs: ROOT_MS });
+    await ClusterServer.call(service, { kind: 'status' }, { self, timeoutMs: REPLY_TIMEOUT_MS });
 }
 
-async function endTree(self: Self, supervisor: Pid): Promise<void> {
+async function stopTree(self: Self, supervisor: Pid): Promise<void> {
   try {
-    await Supervisor.stop(supervisor, Exit.shutdown, { self, timeoutMs: STOP_MS });
+    await Supervisor.stop(supervisor, Exit.shutdown, { self, timeoutMs: STOP_TIMEOUT_MS });
   } catch {
     self.exit(supervisor, Exit.kill);
   }
@@ -150,7 +150,7 @@ export async function stopClusterRoot(self: Self, root: Pid, log?: Log): Promise
   const ref = self.monitor(root);
   self.send(root, tuple2(STOP, self.pid));
   const isOver = (message: unknown): message is unknown => message === STOPPED || isTagged(message, DOWN, 5);
-  await self.receive(isOver, { timeoutMs: STOP_MS + ROOT_MS, otherwise: null });
+  await self.receive(isOver, { timeoutMs: STOP_TIMEOUT_MS + REPLY_TIMEOUT_MS, otherwise: null });
   self.demonitor(ref, { flush: true });
 }
 
@@ -176,7 +176,7 @@ function startTree(self: Self, starter: Pid, tree: TreeOptions): Promise<Pid> {
 }
 
 /** Returns the error for a failed start. A `StartError` only names the child that failed, so its cause is used. */
-function whyFailed(error: unknown): PlainError {
+function toStartFailure(error: unknown): PlainError {
   const why = error instanceof StartError ? (error.cause ?? error) : error;
   const { code, message, details = {} } = why as Partial<PlainError>;
   return { code: typeof code === 'string' ? code : 'start_failed', message: String(message), details };

@@ -7,7 +7,7 @@ import {
   innerOf,
   invalidArgument,
   isCleanExit,
-  tellListeners,
+  notifyListeners,
   type LogLine,
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
@@ -63,11 +63,11 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;
     last = status;
-    asListener(() => tellListeners(events, 'status', status));
-    if (isNew) asListener(() => tellListeners(events, 'quorum', status));
+    asListener(() => notifyListeners(events, 'status', status));
+    if (isNew) asListener(() => notifyListeners(events, 'quorum', status));
   };
   const onNews = (news: ClusterNews): void =>
-    news.kind === 'status' ? onStatus(news.status) : asListener(() => tellListeners(events, 'dataLost', news.bucket));
+    news.kind === 'status' ? onStatus(news.status) : asListener(() => notifyListeners(events, 'dataLost', news.bucket));
   for (;;) {
     const server = self.whereis(CLUSTER);
     if (server === undefined) {

@@ -7,7 +7,7 @@ import { peerNames } from '../membership/peer-names.ts';
 import { RETRY_MS } from '../bucket/operations/run-request.ts';
 import { pause, within } from '../common/waiting.ts';
 import { castTo, CLUSTER } from '../common/cast.ts';
-import { markInternal, runApart } from '../common/processes.ts';
+import { markInternal, runInHelper } from '../common/processes.ts';
 import type { Log } from './log-messages.ts';
 
 /**
@@ -33,9 +33,9 @@ export type Finder = () => Promise<readonly string[]>;
 
 const LOOKUP = /^(?:dns:([\w.-]+)(?::([1-9]\d{0,4}))?|srv:([\w.-]+))$/;
 /** This interval is shorter than the wait before a bootstrap, so that an existing cluster finds new nodes in time. */
-const AGAIN_MS = 2000;
+const INTERVAL_MS = 2000;
 /** This timeout is longer than a resolver needs to skip DNS servers that are down. */
-const ANSWER_MS = 60_000;
+const LOOKUP_TIMEOUT_MS = 60_000;
 
 const systemResolvers: Resolvers = {
   addressesOf: async (host) => (await dns.lookup(host, { all: true })).map(({ address }) => address),
@@ -95,7 +95,7 @@ export function finderOf(
  * Looks up the peers periodically, and sends the result to the cluster service. Only the first of consecutive failures
  * is logged.
  */
-export async function keepLooking(self: Self, env: Env, find: Finder, log: Log): Promise<void> {
+export async function runDiscovery(self: Self, env: Env, find: Finder, log: Log): Promise<void> {
   markInternal(self);
   let names: readonly string[] = [];
   let failure: string | null = null;
@@ -104,36 +104,38 @@ export async function keepLooking(self: Self, env: Env, find: Finder, log: Log):
     if (failure === null) log({ code: 'discovery_failed', detail });
     failure = `the lookup of peers failed: ${detail}`;
   };
-  const tellAndPause = (by: Self): Promise<void> => {
-    const nobody = names.every((name) => name === self.pid.node) ? 'the lookup of peers found no other node' : null;
+  const reportAndPause = (by: Self): Promise<void> => {
+    const emptyResult = names.every((name) => name === self.pid.node)
+      ? 'the lookup of peers found no other node'
+      : null;
     // An unchanged result is sent too, because the cluster service may have restarted.
-    castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? nobody });
-    return pause(env, AGAIN_MS, by.signal);
+    castTo(by, CLUSTER, { kind: 'discovered', names, failure: failure ?? emptyResult });
+    return pause(env, INTERVAL_MS, by.signal);
   };
-  const look = async (own: Self): Promise<void> => {
+  const poll = async (own: Self): Promise<void> => {
     markInternal(own);
     while (!own.signal.aborted) {
       try {
-        names = [...new Set(await answerOf(find, env, own.signal))].sort();
+        names = [...new Set(await findWithTimeout(find, env, own.signal))].sort();
         failure = null;
       } catch (error) {
         if (own.signal.aborted) return;
         fail(error);
       }
-      await tellAndPause(own);
+      await reportAndPause(own);
     }
   };
   while (!self.signal.aborted && self.whereis(CLUSTER) === undefined) await pause(env, RETRY_MS, self.signal);
   while (!self.signal.aborted) {
-    const end = await runApart(self, look).catch((error: unknown) => error);
+    const end = await runInHelper(self, poll).catch((error: unknown) => error);
     if (self.signal.aborted) return;
     fail(end);
-    await tellAndPause(self);
+    await reportAndPause(self);
   }
 }
 
-async function answerOf(find: Finder, env: Env, signal: AbortSignal): Promise<readonly string[]> {
-  const names = await within(find(), env, ANSWER_MS, signal);
-  if (names === null) throw new Error(`the lookup returned no list of names within ${ANSWER_MS} ms`);
+async function findWithTimeout(find: Finder, env: Env, signal: AbortSignal): Promise<readonly string[]> {
+  const names = await within(find(), env, LOOKUP_TIMEOUT_MS, signal);
+  if (names === null) throw new Error(`the lookup returned no list of names within ${LOOKUP_TIMEOUT_MS} ms`);
   return names;
 }

@@ -1,6 +1,6 @@
 /** The HTTP server for the health probes of an orchestrator and the scrapes of Prometheus. */
 import type { Server, ServerResponse } from 'node:http';
-import { listenAfterFormer, realEnv } from '../../runtime/internal.ts';
+import { listenWhenFree, realEnv } from '../../runtime/internal.ts';
 import { createBoundedServer, listenHttp } from '../common/http.ts';
 import type { Health } from './health.ts';
 
@@ -18,19 +18,19 @@ export interface Probed {
 }
 
 /** All scrapes within this time share one measurement. */
-const FRESH_MS = 1000;
+const CACHE_MS = 1000;
 
 /**
  * Serves `/live`, `/started`, `/ready` and `/metrics`. A probe answers 200 or 503, with the `Health` as JSON. Rejects
  * with `port_in_use`, `system_limit` or `badarg`.
  */
 export async function serveHealth({ port, host }: HealthListen, probed: Probed): Promise<Server> {
-  const measured = sharedBriefly(() => probed.metricsText());
+  const measured = cacheBriefly(() => probed.metricsText());
   const server = await createBoundedServer(
     ({ url = '' }, response) => void answer(response, url.split('?')[0] ?? '', probed, measured),
   );
   // This is the first port that the node opens. After a restart, the previous OS process may still be using it.
-  await listenAfterFormer(realEnv, () => listenHttp(server, 'health', { port, host }));
+  await listenWhenFree(realEnv, () => listenHttp(server, 'health', { port, host }));
   return server;
 }
 
@@ -55,13 +55,13 @@ async function answer(
   return write(health[probe] ? 200 : 503, 'application/json', `${JSON.stringify(health)}\n`);
 }
 
-function sharedBriefly(measure: () => Promise<string>): () => Promise<string> {
+function cacheBriefly(measure: () => Promise<string>): () => Promise<string> {
   let shared: Promise<string> | null = null;
-  const forget = (): void => void realEnv.setTimer(FRESH_MS, () => (shared = null), true);
+  const expire = (): void => void realEnv.setTimer(CACHE_MS, () => (shared = null), true);
   return () => {
     if (shared === null) {
       shared = measure();
-      shared.then(forget, forget);
+      shared.then(expire, expire);
     }
     return shared;
   };

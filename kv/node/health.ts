@@ -32,13 +32,13 @@ export const STARTING: Health = {
 };
 
 /** The handover of a vote takes less time than this. Requests wait for it, so the nodes stay in the load balancer. */
-const PASSING_MS = 3000;
+const HANDOVER_GRACE_MS = 3000;
 
 /** Returns the time until which the node counts as serving, given the previous result. Infinity means no limit. */
 export function servingUntil(
   status: ClusterStatus,
   specs: readonly BucketSpec[],
-  formerMs: number,
+  previousMs: number,
   nowMs: number,
 ): number {
   const { node, hasQuorum, configuration, buckets } = status;
@@ -46,7 +46,7 @@ export function servingUntil(
   const isServed = ({ bucket }: BucketSpec): boolean => buckets.some((one) => one.bucket === bucket && one.hasQuorum);
   const catchingUp = membersIn(configuration, 'catching_up');
   if (specs.every(isServed) && !catchingUp.includes(node)) return Infinity;
-  return catchingUp.length > 0 ? Math.min(formerMs, nowMs + PASSING_MS) : -Infinity;
+  return catchingUp.length > 0 ? Math.min(previousMs, nowMs + HANDOVER_GRACE_MS) : -Infinity;
 }
 
 /** Reports those of the node's own buckets that are restarting. */

@@ -4,9 +4,9 @@
  */
 import { readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { hostOf, isLoopback, nobodyOf, realEnv, type Scheduler } from '../../runtime/internal.ts';
+import { hostOf, isLoopback, placeholderPid, realEnv, type Scheduler } from '../../runtime/internal.ts';
 import type { Incarnation } from '../coordination/leases/lease.ts';
-import { isCount, isText, object, orNull } from '../common/shape.ts';
+import { isCount, isString, object, orNull } from '../common/shape.ts';
 import { memberIdAt } from '../storage/replica.ts';
 
 interface Description {
@@ -20,10 +20,10 @@ interface Description {
 }
 
 const isDescription = object({
-  node: isText,
-  member: orNull(isText),
+  node: isString,
+  member: orNull(isString),
   creation: isCount,
-  processTable: orNull(isText),
+  processTable: orNull(isString),
   osPid: isCount,
 });
 
@@ -45,7 +45,7 @@ export function incarnationAt(
     return {
       node,
       member,
-      creation: nobodyOf(at).creation,
+      creation: placeholderPid(at).creation,
       processTable: leavesChildren ? null : processTable,
       osPid: at.env === realEnv ? process.pid : 0,
     };

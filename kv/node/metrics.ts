@@ -45,7 +45,7 @@ export type Reader = 'scraper' | 'page';
 
 export class Meter {
   readonly #node: LocalNode;
-  readonly #untoldMs: Record<Reader, number[]> = { scraper: [], page: [] };
+  readonly #unreportedDelayMs: Record<Reader, number[]> = { scraper: [], page: [] };
 
   constructor(node: LocalNode) {
     this.#node = node;
@@ -53,8 +53,9 @@ export class Meter {
 
   async threads(): Promise<readonly ThreadStats[]> {
     const threads = await this.#node.stats();
-    for (const untoldMs of Object.values(this.#untoldMs))
-      for (const { thread, loopDelayMs } of threads) untoldMs[thread] = Math.max(untoldMs[thread] ?? 0, loopDelayMs);
+    for (const unreportedDelayMs of Object.values(this.#unreportedDelayMs))
+      for (const { thread, loopDelayMs } of threads)
+        unreportedDelayMs[thread] = Math.max(unreportedDelayMs[thread] ?? 0, loopDelayMs);
     return threads;
   }
 
@@ -62,8 +63,8 @@ export class Meter {
     const { scheduler } = this.#node;
     const buckets = Promise.all([...new Set(names)].map((bucket) => this.#measureBucket(bucket)));
     const threads = (await this.threads()).map((one) => {
-      const loopDelayMs = this.#untoldMs[reader][one.thread] ?? 0;
-      this.#untoldMs[reader][one.thread] = 0;
+      const loopDelayMs = this.#unreportedDelayMs[reader][one.thread] ?? 0;
+      this.#unreportedDelayMs[reader][one.thread] = 0;
       return { ...one, loopDelayMs };
     });
     const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));

@@ -24,22 +24,22 @@ import {
   reserveNames,
   runProcess,
   subscribeToLog,
-  tellListeners,
+  notifyListeners,
   writeLog,
 } from '../../runtime/internal.ts';
 import { holdErrors } from '../../supervisors/application/shutdown.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { Observatory } from './dashboard/observatory.ts';
-import type { ObserveOptions, ObserverPage } from './dashboard/observe.ts';
+import { DashboardService } from './dashboard/observatory.ts';
+import type { DashboardOptions, Dashboard } from './dashboard/observe.ts';
 import { ANCHOR, runAnchor } from '../bucket/operations/lifetime.ts';
 import type { WaitOptions } from '../bucket/operations/kv-options.ts';
 import { asListener } from '../common/processes.ts';
 import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { GLOBAL_NAMES_ENTRY, startNames } from './coordination.ts';
-import { keepLooking, type Finder } from './discovery.ts';
+import { runDiscovery, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
 import { serveHealth } from './health-server.ts';
 import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
@@ -58,10 +58,10 @@ import {
 } from './quorate-options.ts';
 import { whenReady, type Ready } from './ready.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { endOnSignals, forget, forgetAfter, onExit, stopAtEnd } from './signals.ts';
+import { exitOnSignals, unregister, unregisterAfter, onExit, stopOnExit } from './signals.ts';
 import { startOnce } from './started.ts';
 import { Stopping } from './stopping.ts';
-import { StoreKeeper } from './store-keeper.ts';
+import { StoreManager } from './store-keeper.ts';
 
 const PORT_ATTEMPTS = 3;
 
@@ -117,7 +117,7 @@ export interface Quorate {
    *
    * Rejects with `badarg`, `port_in_use`, `stopped` and `aborted`.
    */
-  observe(options?: ObserveOptions): Promise<ObserverPage>;
+  observe(options?: DashboardOptions): Promise<Dashboard>;
   /**
    * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. Functions that hold locks
    * get 5 s to finish, and singletons and actors get 20 s. Further calls wait for the same shutdown.
@@ -196,7 +196,7 @@ async function startNode(
   let probes: Server | null = null;
   // The signals of this OS process do not concern simulated nodes.
   const takesSignals = isStoppedBySignals && options.env === undefined;
-  const onStarted = takesSignals ? endOnSignals() : null;
+  const onStarted = takesSignals ? exitOnSignals() : null;
   try {
     if (health !== undefined) probes = await serveHealth(health, probed);
     // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
@@ -206,7 +206,7 @@ async function startNode(
     await running.start();
     writeLog(loggerOf(options), logLine(NODE_LOG, node.name, startedEvent(node.name, tree)));
     onStarted?.();
-    if (options.env === undefined) stopAtEnd(running, takesSignals);
+    if (options.env === undefined) stopOnExit(running, takesSignals);
   } catch (error) {
     await running?.stop();
     probes?.close();
@@ -233,9 +233,9 @@ class RunningQuorate implements Quorate {
   readonly #events = new EventEmitter<ClusterEvents>();
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
-  readonly #observatory: Observatory;
+  readonly #observatory: DashboardService;
   readonly #meter: Meter;
-  readonly #store: StoreKeeper;
+  readonly #store: StoreManager;
   #wasReady = false;
   #servingUntilMs = -Infinity;
   #stopped: Promise<void> | null = null;
@@ -255,10 +255,10 @@ class RunningQuorate implements Quorate {
     this.#stopping = new Stopping(node);
     this.#tree = tree;
     this.#env = env;
-    this.#store = new StoreKeeper(node, tree, this.#log);
+    this.#store = new StoreManager(node, tree, this.#log);
     this.#finder = finder;
     node.afterStop(() => probes?.close());
-    node.afterStop(() => forget(this));
+    node.afterStop(() => unregister(this));
     if (env === undefined) node.afterStop(onExit((signalled) => this.#stopping.reportExit(this.#log, signalled)));
     // The application may stop only the node. This is not awaited, because `stop` itself waits for the node.
     node.afterStop(() => void this.stop().catch(() => undefined));
@@ -269,14 +269,14 @@ class RunningQuorate implements Quorate {
       this.#noteReady();
     });
     this.#meter = new Meter(node);
-    this.#observatory = new Observatory(
+    this.#observatory = new DashboardService(
       node,
       () => this.#measure('page'),
       () => this.health().waits,
     );
     const unsubscribe = subscribeToLog(node.name, node.creation, (line) => {
       this.#observatory.onLog(line);
-      asListener(() => tellListeners(this.#events, 'log', ...line));
+      asListener(() => notifyListeners(this.#events, 'log', ...line));
     });
     node.afterStop(unsubscribe);
     // A simulated node that crashes while it starts is never stopped.
@@ -286,7 +286,7 @@ class RunningQuorate implements Quorate {
   async start(): Promise<void> {
     const follower = this.node.spawn((self) => followCluster(self, this.#events));
     this.node.spawn(runAnchor, { name: ANCHOR });
-    if (this.#finder !== null) this.#look(this.#finder);
+    if (this.#finder !== null) this.#startDiscovery(this.#finder);
     await this.#store.start();
     // Wakes the follower before its next poll.
     this.node.send(follower, null);
@@ -307,7 +307,7 @@ class RunningQuorate implements Quorate {
   async waitForQuorum(options: { readonly timeoutMs?: number } = {}): Promise<ClusterStatus> {
     assertKnown(options, { timeoutMs: true }, 'waitForQuorum');
     assertTimeout(options, 'waitForQuorum');
-    return this.#stopping.unless('waitForQuorum', () => this.#quorum(options));
+    return this.#stopping.unlessStopped('waitForQuorum', () => this.#quorum(options));
   }
 
   async #quorum(options: { readonly timeoutMs?: number }): Promise<ClusterStatus> {
@@ -332,21 +332,21 @@ class RunningQuorate implements Quorate {
   ready(options: WaitOptions = {}): Promise<Ready> {
     const buckets = this.#tree.buckets.map(({ bucket }) => bucket);
     const ask = (): Promise<Ready> => runProcess(this.node.scheduler, (self) => whenReady(self, buckets, options));
-    return this.#stopping.unless('ready', ask).finally(() => this.#noteReady());
+    return this.#stopping.unlessStopped('ready', ask).finally(() => this.#noteReady());
   }
 
-  #look(find: Finder): void {
-    this.node.spawn((self) => keepLooking(self, this.#env ?? realEnv, find, this.#log));
+  #startDiscovery(find: Finder): void {
+    this.node.spawn((self) => runDiscovery(self, this.#env ?? realEnv, find, this.#log));
   }
 
   #isServing(): boolean {
     const isAnswered = this.node.scheduler.env.now() < this.#servingUntilMs;
-    return this.#store.trouble === null && isAnswered && this.#explainBuckets().length === 0;
+    return this.#store.failure === null && isAnswered && this.#explainBuckets().length === 0;
   }
 
   /** Returns the health reasons for restarting buckets, which the cluster status does not contain. */
   #explainBuckets(): HealthReason[] {
-    return this.#trouble === null ? explainRestarting(this.node, this.#tree.buckets) : [];
+    return this.#failure === null ? explainRestarting(this.node, this.#tree.buckets) : [];
   }
 
   #noteReady(): void {
@@ -354,14 +354,14 @@ class RunningQuorate implements Quorate {
     this.#wasReady ||= this.#isServing() && this.status.isSettled;
   }
 
-  get #trouble(): HealthReason | null {
-    return this.isStopping ? healthReason({ code: 'node_stopping' }) : this.#store.trouble;
+  get #failure(): HealthReason | null {
+    return this.isStopping ? healthReason({ code: 'node_stopping' }) : this.#store.failure;
   }
 
   health(): Health {
     this.#noteReady();
     const ofCluster = this.status?.conditions.map(healthReason);
-    const waits = this.#trouble === null ? (ofCluster ?? STARTING.waits) : [this.#trouble];
+    const waits = this.#failure === null ? (ofCluster ?? STARTING.waits) : [this.#failure];
     return {
       live: this.#store.isLive,
       started: this.#wasReady,
@@ -375,22 +375,22 @@ class RunningQuorate implements Quorate {
   }
 
   async #measure(reader: Reader): Promise<Metrics> {
-    const buckets = this.#store.trouble === null ? [...this.#tree.buckets, ...(this.status?.buckets ?? [])] : [];
+    const buckets = this.#store.failure === null ? [...this.#tree.buckets, ...(this.status?.buckets ?? [])] : [];
     const measured = await this.#meter.measure(
       reader,
       buckets.map(({ bucket }) => bucket),
     );
     // A store that is down cannot update the status.
-    const away = this.#trouble === null ? {} : { hasQuorum: false, waits: [this.#trouble.message] };
-    return { cluster: this.status && { ...this.status, ...away }, ...measured };
+    const overrides = this.#failure === null ? {} : { hasQuorum: false, waits: [this.#failure.message] };
+    return { cluster: this.status && { ...this.status, ...overrides }, ...measured };
   }
 
   async metricsText(): Promise<string> {
     return metricsText(await this.metrics());
   }
 
-  observe(options: ObserveOptions = {}): Promise<ObserverPage> {
-    return this.#stopping.unless('observe', () => this.#observatory.serve(options));
+  observe(options: DashboardOptions = {}): Promise<Dashboard> {
+    return this.#stopping.unlessStopped('observe', () => this.#observatory.serve(options));
   }
 
   get isStopping(): boolean {
@@ -403,7 +403,7 @@ class RunningQuorate implements Quorate {
     if (this.#stopped !== null) return this.#stopped;
     // An uncaught error must not cut the shutdown short.
     const stopped = this.#env === undefined ? this.#stop().finally(holdErrors()) : this.#stop();
-    return (this.#stopped = forgetAfter(this, stopped));
+    return (this.#stopped = unregisterAfter(this, stopped));
   }
 
   async #stop(): Promise<void> {

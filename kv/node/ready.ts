@@ -3,7 +3,7 @@ import { hasCode, type Self } from '../../runtime/index.ts';
 import { findScheduler, innerOf, runAs } from '../../runtime/internal.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from '../bucket/operations/kv-options.ts';
 import { RETRY_MS } from '../bucket/operations/run-request.ts';
-import { presentScheduler } from '../common/scheduler.ts';
+import { currentScheduler } from '../common/scheduler.ts';
 import { pause } from '../common/waiting.ts';
 import { waitForBucket } from '../bucket/operations/wait-for-bucket.ts';
 import { Cluster } from './cluster.ts';
@@ -11,7 +11,7 @@ import { nodeStoreError } from './error-messages.ts';
 
 /** The minimum timeout for a bucket that has answered before. Without it, the error would blame that bucket. */
 const PROBE_MS = 250;
-const PASSING = ['timeout', 'no_cluster', 'stopped'];
+const TRANSIENT_CODES = ['timeout', 'no_cluster', 'stopped'];
 
 /** The result of `Quorate.ready()`. */
 export interface Ready {
@@ -25,17 +25,17 @@ export async function whenReady(self: Self, buckets: readonly string[], options:
   if (findScheduler() !== innerOf(self).scheduler) return runAs(self, () => whenReady(self, buckets, options));
   const read = readWaitOptions(DEFAULT_BUCKET, options);
   if (!read.ok) throw nodeStoreError('invalid_ready_option', 'not-applied', { path: read.path, why: read.message });
-  const { env } = presentScheduler();
+  const { env } = currentScheduler();
   const { signal } = options;
   const deadline = env.now() + read.value.timeoutMs;
-  for (let leastMs = 0; ; leastMs = PROBE_MS) {
+  for (let minimumMs = 0; ; minimumMs = PROBE_MS) {
     for (const bucket of buckets) {
-      const timeoutMs = Math.max(leastMs, deadline - env.now());
+      const timeoutMs = Math.max(minimumMs, deadline - env.now());
       await waitForBucket(bucket, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     }
     // The system thread may be replaced, or be blocked for longer than a call waits.
     const status = await Cluster.status().catch((error: unknown) => {
-      if (!PASSING.some((code) => hasCode(error, code)) || env.now() >= deadline) throw error;
+      if (!TRANSIENT_CODES.some((code) => hasCode(error, code)) || env.now() >= deadline) throw error;
     });
     if (status === undefined) {
       await pause(env, RETRY_MS, signal);

@@ -4,7 +4,7 @@
  * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { definedOf, runtimeError, showFileError } from '../../runtime/internal.ts';
+import { withoutUndefined, runtimeError, showFileError } from '../../runtime/internal.ts';
 import { nodeError } from './error-messages.ts';
 import type { Discovery } from './discovery.ts';
 import type { QuorateOptions } from './quorate-options.ts';
@@ -20,7 +20,7 @@ const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Set
   NAMESPACE: (namespace) => ({ namespace }),
   NAME: (name) => ({ name }),
   COOKIE: (cookie) => ({ cookie }),
-  CLUSTER_SIZE: (text, variable) => ({ clusterSize: wholeOf(text, variable) }),
+  CLUSTER_SIZE: (text, variable) => ({ clusterSize: integerOf(text, variable) }),
   PEERS: (text) => ({ peers: peersOf(text) }),
   BOOTSTRAP: (bootstrap) => ({ bootstrap: bootstrap as 'new' | 'join' }),
   LISTEN: (text, variable) => ({ listen: addressOf(text, variable) }),
@@ -51,7 +51,7 @@ export function modesIn(options: Settings): Mode[] {
 export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv): Settings {
   // A simulated node ignores the environment, so that a test behaves the same on every machine.
   const environment = options.env === undefined ? variables : {};
-  const given = definedOf(options);
+  const given = withoutUndefined(options);
   // A mode in code overrides the mode of the environment, except for `local: true`. A fleet that ignored
   // QUORATE_POSTGRES would run every job on every machine, so both are kept and `planDeployment` refuses them.
   const overridden: readonly string[] = modesIn(given).some((mode) => mode !== 'local') ? MODES : [];
@@ -142,7 +142,7 @@ function flagOf(text: string, variable: string): boolean {
   throw runtimeError('invalid_variable', { variable, expected: 'true or false', received: text });
 }
 
-function wholeOf(text: string, variable: string): number {
+function integerOf(text: string, variable: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw runtimeError('invalid_variable', { variable, expected: 'a whole number', received: text });
 }

@@ -8,8 +8,8 @@ import { POLL_MS } from '../storage/timeout.ts';
 import { nodeError } from './error-messages.ts';
 import type { Log } from './log-messages.ts';
 
-const STEP_MS = 60_000;
-const SAY_MS = 10_000;
+const STEP_TIMEOUT_MS = 60_000;
+const LOG_INTERVAL_MS = 10_000;
 
 /** A message from the root process, or the DOWN message about it. */
 type Answer = readonly unknown[];
@@ -18,7 +18,7 @@ function isAnswer(message: unknown): message is Answer {
   return Array.isArray(message);
 }
 
-function isNews(message: unknown): message is Answer | string {
+function isProgress(message: unknown): message is Answer | string {
   return isAnswer(message) || typeof message === 'string';
 }
 
@@ -26,17 +26,17 @@ function isNews(message: unknown): message is Answer | string {
 export async function watchStart(self: Self, log?: Log): Promise<Answer | QuorateError> {
   const { env } = innerOf(self).scheduler;
   const beganMs = env.now();
-  let sayAtMs = beganMs + SAY_MS;
-  let what = 'its data directory';
+  let logAtMs = beganMs + LOG_INTERVAL_MS;
+  let currentStep = 'its data directory';
   // The timeout counts polls instead of time, so that a pause of the OS process is not charged to the step.
-  for (let looks = 0; looks < STEP_MS / POLL_MS;) {
-    const news = await self.receive(isNews, { timeoutMs: POLL_MS, otherwise: null });
-    if (isAnswer(news)) return news;
-    what = news ?? what;
-    looks = news === null ? looks + 1 : 0;
-    if (env.now() < sayAtMs) continue;
-    log?.({ code: 'store_start_slow', elapsedMs: Math.round(env.now() - beganMs), step: what });
-    sayAtMs = env.now() + SAY_MS;
+  for (let polls = 0; polls < STEP_TIMEOUT_MS / POLL_MS;) {
+    const message = await self.receive(isProgress, { timeoutMs: POLL_MS, otherwise: null });
+    if (isAnswer(message)) return message;
+    currentStep = message ?? currentStep;
+    polls = message === null ? polls + 1 : 0;
+    if (env.now() < logAtMs) continue;
+    log?.({ code: 'store_start_slow', elapsedMs: Math.round(env.now() - beganMs), step: currentStep });
+    logAtMs = env.now() + LOG_INTERVAL_MS;
   }
-  return nodeError('store_start_timeout', { node: self.node, timeoutMs: STEP_MS, waitingFor: what });
+  return nodeError('store_start_timeout', { node: self.node, timeoutMs: STEP_TIMEOUT_MS, waitingFor: currentStep });
 }

@@ -15,7 +15,7 @@ interface Stoppable {
 
 interface Started {
   /** The options as a string. They are not compared by identity, because a reload creates new functions and objects. */
-  readonly as: string;
+  readonly fingerprint: string;
   readonly quorate: Promise<Stoppable>;
   /** Null while the node is starting. */
   running: Stoppable | null;
@@ -28,21 +28,21 @@ export async function startOnce<T extends Stoppable>(options: QuorateOptions, st
   // A simulated node, or a node with a custom transport, is on its own network, where the same name is no conflict.
   if (options.env !== undefined || options.transport !== undefined) return start();
   // Stopped nodes are removed before the first await. Otherwise a restart would be overtaken by later calls.
-  for (const [its, { running }] of started)
-    if (running !== null && hasStopped(running.node.scheduler)) started.delete(its);
-  const as = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
+  for (const [key, { running }] of started)
+    if (running !== null && hasStopped(running.node.scheduler)) started.delete(key);
+  const fingerprint = inspect({ ...options, logger: undefined }, { depth: 5, sorted: true });
   // Nodes without a name never conflict, so only their options tell them apart.
-  const { name = as } = options;
-  const former = started.get(name);
-  const running = (await former?.quorate.catch(() => undefined)) as T | undefined;
-  if (running?.isStopping === false) return former?.as === as ? running : start();
+  const { name = fingerprint } = options;
+  const previous = started.get(name);
+  const running = (await previous?.quorate.catch(() => undefined)) as T | undefined;
+  if (running?.isStopping === false) return previous?.fingerprint === fingerprint ? running : start();
   // API calls use the old node until it has stopped. A new node that started before then would never become the
   // default.
   if (running !== undefined) await running.stop().catch(() => undefined);
   // Another call may have been faster.
-  if (started.get(name) !== former) return startOnce(options, start);
+  if (started.get(name) !== previous) return startOnce(options, start);
   const quorate = start();
-  const known: Started = { as, quorate, running: null };
+  const known: Started = { fingerprint, quorate, running: null };
   started.set(name, known);
   return (known.running = await quorate) as T;
 }

@@ -29,14 +29,14 @@ export class Stopping {
   }
 
   /** Resolves to the result of `run`, or rejects with `stopped` if the shutdown begins first. */
-  async unless<T>(what: string, ask: () => Promise<T>): Promise<T> {
+  async unlessStopped<T>(operationName: string, run: () => Promise<T>): Promise<T> {
     const { signal } = this.#controller;
-    const stopped = (): QuorateError => nodeError('node_stopped', { operation: what, node: this.#node.name });
+    const stopped = (): QuorateError => nodeError('node_stopped', { operation: operationName, node: this.#node.name });
     if (signal.aborted) return refuseNextTurn(this.#node.scheduler.env, stopped());
     let unlisten = (): void => undefined;
     const isStopped = new Promise<never>((_, reject) => (unlisten = onAbort(signal, () => reject(stopped()))));
     try {
-      return await Promise.race([ask(), isStopped]);
+      return await Promise.race([run(), isStopped]);
     } catch (error) {
       // The OS process is about to exit. A rejection could crash it before the shutdown has finished.
       if (this.#endsProgram) await new Promise(() => undefined);

@@ -31,7 +31,7 @@ import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-t
 import { drainLocks } from './coordination.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
-const AGAIN_MS = 1000;
+const RETRY_MS = 1000;
 /** The node is not ready once its system thread has been unresponsive for this long. */
 export const UNREADY_MS = 2000;
 /** After this long the thread is unlikely to recover, so the node is not live either. */
@@ -39,7 +39,7 @@ const DEAD_MS = 30_000;
 /** During shutdown an unresponsive thread is killed sooner, because orchestrators allow about 30 s in total. */
 const STOP_STUCK_MS = 10_000;
 
-export class StoreKeeper {
+export class StoreManager {
   /** Why the store is down; null while it runs, and before its first start. */
   #ended: HealthReason | null = null;
   readonly #node: LocalNode;
@@ -79,7 +79,7 @@ export class StoreKeeper {
       if (thread !== node.systemThread) return;
       this.#blockedBy = undefined;
       if (what === 'lost') this.#threadsLost += 1;
-      else this.#starts = this.#starts.then(() => this.#startAgain());
+      else this.#starts = this.#starts.then(() => this.#restart());
     });
     node.on('longSchedule', ({ thread, pid }) => {
       if (thread === node.systemThread) this.#blockedBy = pid;
@@ -94,7 +94,7 @@ export class StoreKeeper {
   };
 
   /** Why the store has stopped answering, or null. */
-  get trouble(): HealthReason | null {
+  get failure(): HealthReason | null {
     const blocked = this.#stuckFor(UNREADY_MS);
     return this.#ended ?? (blocked && healthReason({ code: 'store_thread_blocked', ...blocked }));
   }
@@ -119,9 +119,9 @@ export class StoreKeeper {
     this.#node.spawn(async (self) => {
       markInternal(self);
       const { reason } = await self.receive(isDown(self.monitor(part)));
-      const comesBack = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
-      if (isRoot && !comesBack) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
-      this.#reportFailure({ code: 'store_exited', reason: explainReason(reason).text, willRestart: comesBack });
+      const isRestartable = isRoot && mayBeThreadEnd(reason) && this.#node.systemThread !== 0;
+      if (isRoot && !isRestartable) for (const pid of this.#standIns) self.exit(pid, Exit.kill);
+      this.#reportFailure({ code: 'store_exited', reason: explainReason(reason).text, willRestart: isRestartable });
     });
   }
 
@@ -131,7 +131,7 @@ export class StoreKeeper {
     const root = this.#root;
     if (root === null || this.#isStopped) return;
     if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
-    const watchdog = repeat(AGAIN_MS, () => this.#endIfStuck());
+    const watchdog = repeat(RETRY_MS, () => this.#killIfStuck());
     try {
       await drainLocks(this.#node.scheduler);
       await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
@@ -144,7 +144,7 @@ export class StoreKeeper {
   }
 
   /** Kills the system thread if it is unresponsive, which ends every wait for its processes. */
-  #endIfStuck(): void {
+  #killIfStuck(): void {
     const stuck = this.#stuckFor(STOP_STUCK_MS);
     if (stuck === null) return;
     this.#log({ code: 'store_thread_killed', ...stuck });
@@ -167,7 +167,7 @@ export class StoreKeeper {
     return { ...tree, options: { ...tree.options, mayBootstrap: false } };
   }
 
-  async #startAgain(): Promise<void> {
+  async #restart(): Promise<void> {
     const node = this.#node;
     this.#isRestarting = true;
     let needsNewThread = false;
@@ -181,7 +181,7 @@ export class StoreKeeper {
         // Node.js never retries a module that failed to load in a thread, for example for lack of file descriptors.
         needsNewThread = hasCode(error, 'module_failed');
       }
-      await sleep(realEnv, AGAIN_MS, true);
+      await sleep(realEnv, RETRY_MS, true);
     }
   }
 

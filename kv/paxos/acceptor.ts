@@ -13,7 +13,7 @@
  * - A `watch` effect asks the shell to monitor the cell's lifetime and to report its end with `observe` (lifetimes.ts).
  *   If the lifetime has already ended, the shell reports that immediately.
  */
-import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
+import { isLower, isZero, maxBallot, maxLowWater, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
 import { PlainEntries, type Entries } from './entries.ts';
 import type {
@@ -24,7 +24,7 @@ import type {
   Chosen,
   Config,
   Entry,
-  Forget,
+  Purge,
   Key,
   Member,
   Prepare,
@@ -38,14 +38,14 @@ export interface Acceptor {
   readonly isDurable: boolean;
   config: Config | null;
   /** The index of `me` in `config.members`, or -1 if it is not a member. */
-  place: number;
+  memberIndex: number;
   epoch: number;
   /** Whether this member votes in the current epoch. */
   active: boolean;
   /** Whether this member has finished every state transfer that the configuration requires (transfer.ts). */
   isComplete: boolean;
   /** The low-water mark. Lower ballots are refused for keys that are not in the table (2.3). */
-  floor: Ballot;
+  lowWater: Ballot;
   /** The highest round that this acceptor has seen. */
   clock: number;
   readonly keys: Entries;
@@ -54,7 +54,7 @@ export interface Acceptor {
 /** A record that a durable member must store: the new entry of a key, or a purge with the raised low-water mark. */
 export type StoredRecord =
   | { readonly kind: 'entry'; readonly key: Key; readonly entry: Entry }
-  | { readonly kind: 'purged'; readonly key: Key; readonly floor: Ballot };
+  | { readonly kind: 'purged'; readonly key: Key; readonly lowWater: Ballot };
 
 export type AcceptorEffect =
   | { readonly kind: 'reply'; readonly message: RegisterReply }
@@ -74,11 +74,11 @@ export function createAcceptor(me: Member, isDurable: boolean, keys: Entries = n
     me,
     isDurable,
     config: null,
-    place: -1,
+    memberIndex: -1,
     epoch: 0,
     active: false,
     isComplete: false,
-    floor: ZERO,
+    lowWater: ZERO,
     clock: 0,
     keys,
   };
@@ -106,14 +106,14 @@ export function stepAcceptor(acceptor: Acceptor, message: RegisterRequest, effec
       onChosen(acceptor, message, effects);
       break;
     case 'purge':
-      onForget(acceptor, message, effects);
+      onPurge(acceptor, message, effects);
       break;
   }
 }
 
 function refuse(acceptor: Acceptor, message: RegisterRequest, effects: AcceptorEffect[]): void {
   if (message.kind === 'chosen' || message.kind === 'purge') return;
-  const { place: from, epoch, clock, config } = acceptor;
+  const { memberIndex: from, epoch, clock, config } = acceptor;
   const b = message.ballot;
   if (message.epoch > epoch)
     effects.push({ kind: 'reply', message: { kind: 'behind', from, epoch, ballot: b, clock } });
@@ -129,7 +129,7 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   const fast = acceptor.isComplete ? m.fast : null;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
-    if (m.ballot.round < acceptor.floor.round) return nack(acceptor, m.ballot, acceptor.floor, effects);
+    if (m.ballot.round < acceptor.lowWater.round) return nack(acceptor, m.ballot, acceptor.lowWater, effects);
     const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : m.ballot, fast !== null, fast);
     acceptor.keys.set(m.key, entry);
     if (fast !== null) watch(m.key, null, fast, effects);
@@ -155,8 +155,8 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
  * A put never changes a fast cell, so two colliding puts may share a round. Otherwise each would get the other refused,
  * and both would have to retry.
  */
-function lowestRound({ acceptedAt, fast, floorBefore }: Entry, m: Prepare): number {
-  return Math.max(floorBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
+function lowestRound({ acceptedAt, fast, lowWaterBefore }: Entry, m: Prepare): number {
+  return Math.max(lowWaterBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
 }
 
 function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): void {
@@ -165,11 +165,11 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
   let entry = acceptor.keys.get(m.key);
   if (entry === undefined) {
     // Without this check, a delayed Accept would bring back a value that was erased and purged (6.3).
-    if (isLower(m.ballot, acceptor.floor)) return nack(acceptor, m.ballot, acceptor.floor, effects);
+    if (isLower(m.ballot, acceptor.lowWater)) return nack(acceptor, m.ballot, acceptor.lowWater, effects);
     entry = createEntry(acceptor, promised, m.ballot, false, m.cell);
     acceptor.keys.set(m.key, entry);
     watch(m.key, null, m.cell, effects);
-  } else if (holdsAlready(acceptor, entry, m.ballot)) {
+  } else if (isRepeatedAccept(acceptor, entry, m.ballot)) {
     // The reply also promises `next` (3.4). Otherwise: this member inherits X before the Accept of X arrives, helps
     // to choose Z at a ballot below `next`, and the next change of X's proposer overwrites Z without having seen it.
     entry.acceptedEpoch = acceptor.epoch;
@@ -180,7 +180,7 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
     take(acceptor, entry, maxBallot(entry.promised, promised), m.ballot, false, m.cell);
     watch(m.key, before, m.cell, effects);
   }
-  const { place: from, epoch, clock } = acceptor;
+  const { memberIndex: from, epoch, clock } = acceptor;
   replyDurably(acceptor, m.key, entry, { kind: 'accepted', from, epoch, ballot: m.ballot, clock }, effects);
 }
 
@@ -191,17 +191,17 @@ function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): voi
  * a state transfer brings the cell of a lower ballot B, and the delayed Accept of B makes that cell chosen although the
  * proposer of P has not seen it.
  */
-function holdsAlready(acceptor: Acceptor, entry: Entry, ballot: Ballot): boolean {
+function isRepeatedAccept(acceptor: Acceptor, entry: Entry, ballot: Ballot): boolean {
   if (entry.fast || !sameBallot(entry.acceptedAt, ballot)) return false;
   return entry.chosen || entry.acceptedEpoch === acceptor.epoch || !isLower(ballot, entry.promised);
 }
 
 function onRead(acceptor: Acceptor, m: Read, effects: AcceptorEffect[]): void {
-  const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = acceptor.keys.get(m.key) ?? {
+  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = acceptor.keys.get(m.key) ?? {
     ...NOTHING_HELD,
-    floorBefore: acceptor.floor,
+    lowWaterBefore: acceptor.lowWater,
   };
-  const { place: from, epoch, clock } = acceptor;
+  const { memberIndex: from, epoch, clock } = acceptor;
   effects.push({
     kind: 'reply',
     message: {
@@ -215,7 +215,7 @@ function onRead(acceptor: Acceptor, m: Read, effects: AcceptorEffect[]): void {
       cell,
       chosen,
       acceptedEpoch,
-      floorBefore,
+      lowWaterBefore,
     },
   });
 }
@@ -228,7 +228,7 @@ function onChosen(acceptor: Acceptor, m: Chosen, effects: AcceptorEffect[]): voi
 }
 
 /** Purges exactly the tombstone that all members accepted, unless a higher ballot was promised since (6.2). */
-function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): void {
+function onPurge(acceptor: Acceptor, m: Purge, effects: AcceptorEffect[]): void {
   // An incomplete member purges nothing (7.6). Otherwise: a state transfer reads X from another member, X is erased and
   // purged here, and the state transfer then brings X back.
   if (!acceptor.isComplete) return;
@@ -238,14 +238,14 @@ function onForget(acceptor: Acceptor, m: Forget, effects: AcceptorEffect[]): voi
   // brings its value back. Without the second: A and B promise ballot 4, purge the key with that promise, and accept Y
   // as a fast cell at ballot 3 together with C. Y is chosen, and the proposer of ballot 4 overwrites it.
   if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;
-  acceptor.floor = maxFloor(acceptor.floor, m.floor);
-  acceptor.clock = Math.max(acceptor.clock, m.floor.round);
+  acceptor.lowWater = maxLowWater(acceptor.lowWater, m.lowWater);
+  acceptor.clock = Math.max(acceptor.clock, m.lowWater.round);
   acceptor.keys.delete(m.key);
-  const forgotten: AcceptorEffect = { kind: 'purged', key: m.key };
-  if (!acceptor.isDurable) effects.push(forgotten);
+  const purged: AcceptorEffect = { kind: 'purged', key: m.key };
+  if (!acceptor.isDurable) effects.push(purged);
   else {
-    const record: StoredRecord = { kind: 'purged', key: m.key, floor: acceptor.floor };
-    effects.push({ kind: 'persist', record, then: [forgotten] });
+    const record: StoredRecord = { kind: 'purged', key: m.key, lowWater: acceptor.lowWater };
+    effects.push({ kind: 'persist', record, then: [purged] });
   }
 }
 
@@ -258,7 +258,7 @@ function createEntry(acceptor: Acceptor, promised: Ballot, at: Ballot, fast: boo
     cell,
     chosen: false,
     acceptedEpoch: cell === null ? 0 : acceptor.epoch,
-    floorBefore: acceptor.floor,
+    lowWaterBefore: acceptor.lowWater,
     seen: null,
   };
 }
@@ -281,8 +281,8 @@ function watch(key: Key, before: Cell | null, cell: Cell, effects: AcceptorEffec
 }
 
 function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: AcceptorEffect[]): void {
-  const { place: from, epoch, clock } = acceptor;
-  const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen } = entry;
+  const { memberIndex: from, epoch, clock } = acceptor;
+  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen } = entry;
   // An incomplete member never replies `taken`, even if it has inherited the fast cell (7.6, see `onPrepare`).
   const message: RegisterReply =
     fast && sameBallot(acceptedAt, m.ballot) && acceptor.isComplete
@@ -298,7 +298,7 @@ function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: Acceptor
           cell,
           chosen,
           acceptedEpoch,
-          floorBefore,
+          lowWaterBefore,
           seen,
         };
   replyDurably(acceptor, m.key, entry, message, effects);
@@ -306,8 +306,8 @@ function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: Acceptor
 
 /** Refuses a ballot. A refusal promises nothing, so it needs no sync. */
 function nack(acceptor: Acceptor, b: Ballot, promised: Ballot, effects: AcceptorEffect[]): void {
-  const { place: from, epoch, clock, floor } = acceptor;
-  effects.push({ kind: 'reply', message: { kind: 'nack', from, epoch, ballot: b, clock, promised, floor } });
+  const { memberIndex: from, epoch, clock, lowWater } = acceptor;
+  effects.push({ kind: 'reply', message: { kind: 'nack', from, epoch, ballot: b, clock, promised, lowWater } });
 }
 
 function replyDurably(

@@ -3,8 +3,8 @@
  * attempt ends with an answer, or with a backoff before the next attempt. `proposer.ts` passes replies, time and
  * connection changes to these functions, and states their invariants.
  */
-import { floorAbove, ZERO } from './ballot.ts';
-import { isForgettable, makeCell } from './change.ts';
+import { lowWaterAbove, ZERO } from './ballot.ts';
+import { isPurgeable, makeCell } from './change.ts';
 import { countObservations, decide } from './decide.ts';
 import { countBits, resetAttempt } from './operation.ts';
 import { quorumSize } from './quorum.ts';
@@ -15,11 +15,11 @@ import type { Ballot, Cell, Config, Key, RegisterRequest, Report } from './messa
 import type { Prepared, Proposer, ProposerEffects } from './proposer-state.ts';
 
 /** A retry advances the round by at most 2 to the power of this number. */
-const JUMP_MAX = 10;
+const ROUND_SKIP_BITS_MAX = 10;
 /** The backoff doubles at most this many times, which is enough for a few dozen proposers on one key. */
 const DOUBLINGS_MAX = 6;
 /** The minimum base of the backoff when no attempt could be made. Such a backoff does not grow. */
-const IDLE_BASE_MS = 10;
+const WAIT_BASE_MS = 10;
 
 /** Whether a quorum is connected, not counting the members in the bit mask `without`. */
 export function hasQuorum({ config, connected }: Proposer, without = 0): boolean {
@@ -35,15 +35,15 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     if (!proposer.awaitsQuorum) return answer(proposer, operation, { kind: 'no_quorum' }, out);
     // `running` is keyed by round, so an operation needs a round of its own even before its first attempt.
     operation.ballot = { epoch: 0, round: ++proposer.clock, proposer: proposer.number };
-    return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
+    return backOff(proposer, operation, nowMs, out, WAIT_BASE_MS);
   }
   const isFirst = operation.attempts === 0;
   // Inactive members reply immediately, but each futile attempt costs the active members a write. While too many
   // members are inactive, all operations therefore share one retry per `inactiveMs` (3.15).
-  if (!hasQuorum(proposer, proposer.idle)) {
-    if (!isFirst && nowMs < proposer.idleUntilMs) return backOff(proposer, operation, nowMs, out, IDLE_BASE_MS);
-    proposer.idleUntilMs = nowMs + proposer.limits.idleMs;
-  } else if (nowMs >= proposer.idleUntilMs) proposer.idle = 0;
+  if (!hasQuorum(proposer, proposer.inactive)) {
+    if (!isFirst && nowMs < proposer.inactiveUntilMs) return backOff(proposer, operation, nowMs, out, WAIT_BASE_MS);
+    proposer.inactiveUntilMs = nowMs + proposer.limits.inactiveMs;
+  } else if (nowMs >= proposer.inactiveUntilMs) proposer.inactive = 0;
   operation.attempts += 1;
   operation.wakeAtMs = nowMs + proposer.limits.attemptMs;
   const prepared = isFirst && operation.kind === 'change' ? takePrepared(proposer, operation.key) : null;
@@ -51,7 +51,7 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   resetAttempt(operation, config, b, nowMs);
   operation.nackCount = config.members.length - countBits(proposer.connected);
   proposer.running.set(b.round, operation);
-  if (prepared !== null) return changeAtOnce(proposer, operation, prepared.cell, nowMs, out);
+  if (prepared !== null) return skipPrepare(proposer, operation, prepared.cell, nowMs, out);
   if (operation.kind === 'read' && operation.attempts <= 1 + proposer.limits.rereads && !operation.startsClassic) {
     operation.phase = 'reading';
     const message: RegisterRequest = { kind: 'read', epoch: config.epoch, key: operation.key, ballot: b };
@@ -83,8 +83,8 @@ export function isAnswered({ answered, config }: Operation): boolean {
 
 /** Returns the number of replies to the current attempt that may still arrive. */
 function expectedCount(proposer: Proposer, operation: Operation): number {
-  const silent = proposer.connected & ~proposer.idle & ~operation.refused & ~operation.answered;
-  return Math.max(0, countBits(silent) - operation.elsewhereCount);
+  const silent = proposer.connected & ~proposer.inactive & ~operation.refused & ~operation.answered;
+  return Math.max(0, countBits(silent) - operation.unindexedCount);
 }
 
 /**
@@ -92,8 +92,8 @@ function expectedCount(proposer: Proposer, operation: Operation): number {
  */
 export function answer(proposer: Proposer, operation: Operation, outcome: Outcome, out: ProposerEffects): void {
   const isUnwritten = operation.phase === 'preparing' && operation.kind !== 'collect';
-  const isEmpty = outcome.kind === 'ok' && isForgettable(outcome.cell);
-  if (isUnwritten && isEmpty && proposer.limits.forgets) out.push({ kind: 'garbage', key: operation.key });
+  const isEmpty = outcome.kind === 'ok' && isPurgeable(outcome.cell);
+  if (isUnwritten && isEmpty && proposer.limits.purges) out.push({ kind: 'garbage', key: operation.key });
   leave(proposer, operation);
   out.push({ kind: 'answer', operation, outcome });
 }
@@ -103,7 +103,7 @@ export function answer(proposer: Proposer, operation: Operation, outcome: Outcom
  * ballot while this Prepare is in flight, so a ballot just above the last known one would always be too low.
  */
 function nextBallot(proposer: Proposer, config: Config, attempts: number): Ballot {
-  proposer.clock += attempts === 1 ? 1 : 2 ** Math.min(attempts, JUMP_MAX);
+  proposer.clock += attempts === 1 ? 1 : 2 ** Math.min(attempts, ROUND_SKIP_BITS_MAX);
   return { epoch: config.epoch, round: proposer.clock, proposer: proposer.number };
 }
 
@@ -126,7 +126,7 @@ function offerFast(operation: Operation): void {
  * Skips the Prepare, because a quorum promised this ballot with the previous Accept (3.16). The cached cell may be
  * stale, so it is sent in an Accept even if the change leaves it as it is.
  */
-function changeAtOnce(proposer: Proposer, operation: Operation, cell: Cell, nowMs: number, out: ProposerEffects): void {
+function skipPrepare(proposer: Proposer, operation: Operation, cell: Cell, nowMs: number, out: ProposerEffects): void {
   const { draft, result } = operation.change(cell, operation.ballot);
   const next = draft === null ? cell : makeCell(draft, cell, operation.ballot, operation.systemMs);
   operation.isPrepared = true;
@@ -148,11 +148,11 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
   if (operation.phase !== 'preparing') return;
   if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
   if (operation.refused === 0) decideWhenDue(proposer, operation, nowMs, out);
-  else onFewer(proposer, operation, nowMs, out);
+  else onFewerExpected(proposer, operation, nowMs, out);
 }
 
 function decideWhenDue(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  if (isAnswered(operation) && !worthWaiting(proposer, operation)) carryOut(proposer, operation, nowMs, out);
+  if (isAnswered(operation) && !isWorthWaiting(proposer, operation)) executeDecision(proposer, operation, nowMs, out);
 }
 
 /** Handles a reply to a plain read. Answers if the replies settle the value, and retries if no more can arrive. */
@@ -169,7 +169,7 @@ export function onState(proposer: Proposer, operation: Operation, nowMs: number,
 }
 
 /** Whether the missing replies could still complete a fast round, or a quorum of observations for an erase. */
-function worthWaiting(proposer: Proposer, operation: Operation): boolean {
+function isWorthWaiting(proposer: Proposer, operation: Operation): boolean {
   const rest = expectedCount(proposer, operation);
   if (rest === 0) return false;
   const config = operation.config as Config;
@@ -179,7 +179,7 @@ function worthWaiting(proposer: Proposer, operation: Operation): boolean {
   return operation.kind === 'erase' && countObservations(operation.life, operation.promises) < quorumSize(config.size);
 }
 
-function carryOut(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
+function executeDecision(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const decision = decide(operation, promisesOf(operation), operation.config as Config);
   if (decision.kind === 'done') answer(proposer, operation, decision.outcome, out);
   else write(proposer, operation, decision.cell, decision.own, decision.outcome, nowMs, out);
@@ -194,7 +194,7 @@ function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): read
     cell: fastCell,
     chosen: false,
     acceptedEpoch: b.epoch,
-    floorBefore: ZERO,
+    lowWaterBefore: ZERO,
     seen: null,
   };
   return [...promises, ...new Array<Report>(okCount).fill(taken)];
@@ -212,7 +212,7 @@ function write(
   const { ballot: b, key } = operation;
   operation.phase = 'accepting';
   operation.refused = 0;
-  operation.elsewhereCount = 0;
+  operation.unindexedCount = 0;
   operation.cell = cell;
   operation.outcome = outcome;
   operation.wakeAtMs = nowMs + proposer.limits.attemptMs;
@@ -232,7 +232,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: false } });
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
-    if (!proposer.limits.forgets || next !== null || !isForgettable(cell)) return;
+    if (!proposer.limits.purges || next !== null || !isPurgeable(cell)) return;
     // A purge needs every member (6.1).
     if (countBits(proposer.connected | operation.accepted) < config.members.length) return;
     operation.phase = 'collecting';
@@ -243,7 +243,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
   // A purge needs all members (6.1). Otherwise a member that missed the tombstone would bring the old value back.
   if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
-    out.push({ kind: 'hint', message: { kind: 'purge', epoch: b.epoch, key, ballot: b, floor: floorAbove(b) } });
+    out.push({ kind: 'hint', message: { kind: 'purge', epoch: b.epoch, key, ballot: b, lowWater: lowWaterAbove(b) } });
   }
 }
 
@@ -260,7 +260,7 @@ export function onRefused(
   operation.refused |= bit;
   const isLost = isNack || !hasQuorum(proposer, operation.refused);
   if (isLost && operation.isPrepared && operation.phase === 'accepting') onOvertaken(proposer, operation, nowMs, out);
-  else onFewer(proposer, operation, nowMs, out);
+  else onFewerExpected(proposer, operation, nowMs, out);
 }
 
 /**
@@ -276,11 +276,11 @@ function onOvertaken(proposer: Proposer, operation: Operation, nowMs: number, ou
 }
 
 /** Handles a drop in the number of possible replies. Continues with the replies so far, or ends a hopeless attempt. */
-export function onFewer(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
+export function onFewerExpected(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
   const { phase } = operation;
   if (phase !== 'reading' && phase !== 'preparing' && phase !== 'accepting') return;
   const voted = phase === 'accepting' ? operation.accepted : operation.answered;
-  const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.elsewhereCount;
+  const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.unindexedCount;
   if (reachable < quorumSize((operation.config as Config).size)) {
     // If the remaining members refuse the fast cell too, the offer can be discarded (`keepOffer`). Wait for them, and
     // allow them several times as long as this reply took.
@@ -297,9 +297,9 @@ export function wake(proposer: Proposer, operation: Operation, nowMs: number, ou
   const { phase, attempts } = operation;
   if (phase === 'collecting') return leave(proposer, operation);
   // A plain read is repeated immediately, but the last one is followed by a backoff before the Prepare (4.3).
-  const goesOn = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
-  if (goesOn) return attempt(proposer, operation, nowMs, out);
-  if (phase === 'preparing' && isAnswered(operation)) return carryOut(proposer, operation, nowMs, out);
+  const retriesNow = phase === 'waiting' || (phase === 'reading' && attempts <= Math.max(1, proposer.limits.rereads));
+  if (retriesNow) return attempt(proposer, operation, nowMs, out);
+  if (phase === 'preparing' && isAnswered(operation)) return executeDecision(proposer, operation, nowMs, out);
   backOff(proposer, operation, nowMs, out);
 }
 
@@ -330,8 +330,8 @@ function backOff(proposer: Proposer, operation: Operation, nowMs: number, out: P
  */
 export function keepOffer(operation: Operation): void {
   const { offer, phase, isPrepared, nackCount, config } = operation;
-  const isDead = (phase === 'preparing' || isPrepared) && nackCount === config?.members.length;
-  if (offer !== null && !isDead) operation.offers = [...operation.offers, offer];
+  const isRefusedByAll = (phase === 'preparing' || isPrepared) && nackCount === config?.members.length;
+  if (offer !== null && !isRefusedByAll) operation.offers = [...operation.offers, offer];
   operation.offer = null;
 }
 

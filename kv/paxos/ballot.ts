@@ -32,7 +32,7 @@ export function maxBallot(a: Ballot, b: Ballot): Ballot {
 }
 
 /** The lowest ballot above all ballots of `b`'s round. A purge at `b` raises the low-water mark to it (6.2). */
-export function floorAbove(b: Ballot): Ballot {
+export function lowWaterAbove(b: Ballot): Ballot {
   return { epoch: b.epoch, round: b.round + 1, proposer: 0 };
 }
 
@@ -41,7 +41,7 @@ export function floorAbove(b: Ballot): Ballot {
  * a key that was purged at round 900 of epoch 1 could be created again at round 5, and so with a lower version, once
  * the mark had moved on to round 4 of epoch 2.
  */
-export function maxFloor(a: Ballot, b: Ballot): Ballot {
+export function maxLowWater(a: Ballot, b: Ballot): Ballot {
   const [lower, higher] = isLower(a, b) ? [a, b] : [b, a];
   return higher.round >= lower.round ? higher : { ...higher, round: lower.round };
 }

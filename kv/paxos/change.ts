@@ -6,7 +6,7 @@
  * for one operation. It must not throw, and must not retain or modify the cell.
  */
 import { isLower, maxBallot, sameBallot, ZERO } from './ballot.ts';
-import type { Ballot, Bind, Cell, Guard, Holding, Lifetime } from './messages.ts';
+import type { Ballot, Bind, Cell, FencingRecord, Holding, Lifetime } from './messages.ts';
 
 /** The number of ballots in a cell's history. A smaller number is also safe, but more retries end as `unknown`. */
 export const HISTORY_MAX = 16;
@@ -20,7 +20,7 @@ export interface Draft {
   /** A `Bind` continues the cell's lifetime, and a `Lifetime` starts a new one. Null for none, and in a tombstone. */
   readonly bind: Bind | Lifetime | null;
   /** Undefined keeps the key's fencing record, and null removes it. */
-  readonly guard?: Guard | null;
+  readonly fencing?: FencingRecord | null;
 }
 
 /** The result of a change function. If `draft` is null, the cell stays as it is. */
@@ -48,14 +48,14 @@ export const NOTHING_HELD: Holding = {
   cell: null,
   chosen: false,
   acceptedEpoch: 0,
-  floorBefore: ZERO,
+  lowWaterBefore: ZERO,
 };
 
 const KEPT: Changed = { draft: null, result: undefined };
 export const TOMBSTONE: Draft = { live: false, value: null, bind: null };
-const FORGETTABLE: Draft = { ...TOMBSTONE, guard: null };
+const PURGEABLE: Draft = { ...TOMBSTONE, fencing: null };
 /** How long a deleted key keeps its fencing record (10.7). */
-const GUARD_MS = 24 * 60 * 60 * 1000;
+const RETAIN_MS = 24 * 60 * 60 * 1000;
 const UNBOUND: Lifetime = { pid: null, node: null, key: null, until: null };
 
 /** Creates a write-once value if the key has no value. The result is the value that the key has afterwards. */
@@ -74,11 +74,11 @@ export const readChange: Change = () => KEPT;
  */
 export function eraseChange(life: Ballot): Change {
   return (cell) =>
-    hasLife(cell, life) ? { draft: cell?.live === true ? TOMBSTONE : FORGETTABLE, result: undefined } : KEPT;
+    hasLife(cell, life) ? { draft: cell?.live === true ? TOMBSTONE : PURGEABLE, result: undefined } : KEPT;
 }
 
 /** Whether the key has neither a value nor a fencing record to retain. */
-export function isForgettable(cell: Cell | null): boolean {
+export function isPurgeable(cell: Cell | null): boolean {
   return cell === null || (!cell.live && cell.bind === null);
 }
 
@@ -111,10 +111,10 @@ const WRITE_ONCE: Changed = { draft: null, result: 'write_once' };
  */
 export function writeChange(expected: Expected, value: unknown, lifetime: Lifetime | null | 'kept'): Change {
   return (cell) => {
-    const isThere = cell !== null && cell.live;
-    if (isThere && cell.once) return WRITE_ONCE;
+    const isLive = cell !== null && cell.live;
+    if (isLive && cell.once) return WRITE_ONCE;
     if (!isExpected(cell, expected)) return UNEXPECTED;
-    if (value === null) return isThere ? { draft: TOMBSTONE, result: 'written' } : ABSENT;
+    if (value === null) return isLive ? { draft: TOMBSTONE, result: 'written' } : ABSENT;
     const bind = lifetime === 'kept' ? bindOf(cell) : lifetime;
     return { draft: { live: true, value, bind }, result: 'written' };
   };
@@ -180,9 +180,9 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
   const isSame = live && before !== null && before.live;
   const created = !live ? ZERO : isSame ? before.created : b;
   const once = live && (isSame ? before.once : draft.once === true);
-  const guard = draft.guard === undefined ? before?.guard : draft.guard;
-  const isGuarded = guard !== undefined && guard !== null;
-  const bind = !live && isGuarded ? { ...UNBOUND, until: systemMs + GUARD_MS, life: b } : bindAt(draft.bind, b);
+  const fencing = draft.fencing === undefined ? before?.fencing : draft.fencing;
+  const hasFence = fencing !== undefined && fencing !== null;
+  const bind = !live && hasFence ? { ...UNBOUND, until: systemMs + RETAIN_MS, life: b } : bindAt(draft.bind, b);
   let history = live ? NO_HISTORY : [b];
   let historyCut = ZERO;
   if (before !== null) {
@@ -192,7 +192,7 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
     history = all;
   }
   const cell: Cell = { live, once, value, created, bind, history, historyCut };
-  return isGuarded ? { ...cell, guard } : cell;
+  return hasFence ? { ...cell, fencing } : cell;
 }
 
 /**
@@ -212,7 +212,7 @@ function dropOldest(history: Ballot[]): Ballot {
  */
 export function mayHaveDropped({ history, historyCut }: Cell, b: Ballot): boolean {
   const own = history.findLast(({ proposer }) => proposer === b.proposer);
-  const isCrowded = new Set(history.map(({ proposer }) => proposer)).size >= HISTORY_MAX - 1;
-  if (isLower(historyCut, b) || (own === undefined && !isCrowded)) return false;
+  const hasManyProposers = new Set(history.map(({ proposer }) => proposer)).size >= HISTORY_MAX - 1;
+  if (isLower(historyCut, b) || (own === undefined && !hasManyProposers)) return false;
   return !isLower(own ?? history.at(-1) ?? b, b);
 }

@@ -3,7 +3,7 @@
  * ballot, from one fixed set of replies. The order of the checks matters.
  */
 import { isLower, sameBallot } from './ballot.ts';
-import { EMPTY, hasLife, historyOf, isForgettable, makeCell, mayHaveDropped } from './change.ts';
+import { EMPTY, hasLife, historyOf, isPurgeable, makeCell, mayHaveDropped } from './change.ts';
 import { choice, knownChosen, quorumSize } from './quorum.ts';
 import type { Change } from './change.ts';
 import type { Choice } from './quorum.ts';
@@ -30,7 +30,7 @@ export interface Offer {
 }
 
 /** The part of an operation that `decide` needs. `offers` has the oldest offer first. */
-export interface Deciding {
+export interface DecisionInput {
   readonly kind: OperationKind;
   readonly change: Change;
   /** For an erase, the lifetime that has ended. Otherwise null. */
@@ -48,13 +48,13 @@ export type Decision =
 export const UNKNOWN: Outcome = { kind: 'unknown' };
 export const GAVE_UP: Outcome = { kind: 'gave_up' };
 
-export function decide(operation: Deciding, replies: readonly Report[], config: Config): Decision {
+export function decide(operation: DecisionInput, replies: readonly Report[], config: Config): Decision {
   const { ballot: b, offers } = operation;
   const chosen = choice(replies);
   const cell = chosen === null ? null : chosen.cell;
-  const clear = isClear(offers, chosen);
+  const clear = areOffersSuperseded(offers, chosen);
   const known = clear && knownChosen(chosen, replies, config);
-  const found = cell === null ? -1 : historyOf(cell).findIndex((h) => isMine(h, operation));
+  const found = cell === null ? -1 : historyOf(cell).findIndex((h) => isOwnBallot(h, operation));
   if (cell !== null && found >= 0) {
     const outcome = outcomeOfOffer(operation, cell, found);
     return known ? { kind: 'done', outcome } : { kind: 'write', cell, own: false, outcome };
@@ -65,7 +65,8 @@ export function decide(operation: Deciding, replies: readonly Report[], config: 
     if (cell !== null && mayHaveDropped(cell, oldest.ballot)) return { kind: 'done', outcome: UNKNOWN };
     // A member may have purged the key after the first offer (3.13). Without this check: the offer is chosen, the
     // replies are lost, the key is erased and purged, and the retry creates it again.
-    if (replies.some((reply) => isLower(oldest.ballot, reply.floorBefore))) return { kind: 'done', outcome: UNKNOWN };
+    if (replies.some((reply) => isLower(oldest.ballot, reply.lowWaterBefore)))
+      return { kind: 'done', outcome: UNKNOWN };
   }
   if (operation.kind === 'collect') return decideCollect(cell);
   const changed = operation.change(cell, b);
@@ -92,17 +93,17 @@ export function countObservations(life: Ballot | null, replies: readonly Report[
  * above all of them. Only then may it answer without a write. Otherwise: A alone accepts the offer, the retry finds
  * nothing at B and C and answers accordingly, and a later round finds the offer at A and chooses it.
  */
-function isClear(offers: readonly Offer[], chosen: Choice | null): boolean {
+function areOffersSuperseded(offers: readonly Offer[], chosen: Choice | null): boolean {
   const newest = offers[offers.length - 1];
   return newest === undefined || (chosen !== null && !chosen.fast && isLower(newest.ballot, chosen.acceptedAt));
 }
 
-function isMine(h: Ballot, operation: Deciding): boolean {
+function isOwnBallot(h: Ballot, operation: DecisionInput): boolean {
   return sameBallot(h, operation.ballot) || operation.offers.some((offer) => sameBallot(h, offer.ballot));
 }
 
 /** Returns the outcome of an operation that finds its own change at `index` in the cell's history. */
-function outcomeOfOffer(operation: Deciding, cell: Cell, index: number): Outcome {
+function outcomeOfOffer(operation: DecisionInput, cell: Cell, index: number): Outcome {
   const at = historyOf(cell)[index] as Ballot;
   const offer = operation.offers.find((o) => sameBallot(o.ballot, at));
   if (index === 0) {
@@ -115,7 +116,7 @@ function outcomeOfOffer(operation: Deciding, cell: Cell, index: number): Outcome
 }
 
 function decideCollect(cell: Cell | null): Decision {
-  if (!isForgettable(cell)) return { kind: 'done', outcome: GAVE_UP };
+  if (!isPurgeable(cell)) return { kind: 'done', outcome: GAVE_UP };
   const empty: Cell = cell === null ? EMPTY : { ...EMPTY, history: historyOf(cell), historyCut: cell.historyCut };
   return { kind: 'write', cell: empty, own: false, outcome: { kind: 'ok', result: undefined, cell: empty } };
 }

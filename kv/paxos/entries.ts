@@ -1,6 +1,6 @@
 /** The interface of an acceptor's key table, a simple implementation, and helpers for iterating over tables. */
 import { KeyMap } from '../key-map.ts';
-import { isForgettable, NOTHING_HELD } from './change.ts';
+import { isPurgeable, NOTHING_HELD } from './change.ts';
 import type { Entry, Holding, Key, KeyedEntry } from './messages.ts';
 
 /**
@@ -35,7 +35,7 @@ export class PlainEntries extends Map<Key, Entry> implements Entries {
  * yields keys with null, so that the caller can pause. Members list their keys in roughly the same order, so few keys
  * are buffered.
  */
-export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<readonly [Key, Holding[] | null]> {
+export function* joinTables(members: readonly Iterable<KeyedEntry>[]): Generator<readonly [Key, Holding[] | null]> {
   const all = members.map((entries) => entries[Symbol.iterator]());
   const waiting = new KeyMap<Holding[]>();
   for (let isOver = false; !isOver;) {
@@ -58,7 +58,7 @@ export function* joined(members: readonly Iterable<KeyedEntry>[]): Generator<rea
 
 /** Whether the cell is known to be chosen, has a value or a fencing record, and has no observed end of a lifetime. */
 export function isSettled({ cell, chosen, seen }: Entry): boolean {
-  return chosen && seen === null && !isForgettable(cell);
+  return chosen && seen === null && !isPurgeable(cell);
 }
 
 /** The approximate size of an entry's ballots and flags. */

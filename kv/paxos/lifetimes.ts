@@ -42,18 +42,18 @@ export function withdrawObservations({ keys }: Acceptor): void {
  */
 export function isIncarnationGone(acceptor: Acceptor, key: Key, created: Ballot): boolean {
   const entry = acceptor.keys.get(key);
-  if (entry === undefined) return acceptor.isComplete && isLower(created, acceptor.floor);
+  if (entry === undefined) return acceptor.isComplete && isLower(created, acceptor.lowWater);
   if (!entry.chosen || entry.cell === null || !isLower(created, entry.acceptedAt)) return false;
   return !entry.cell.live || !sameBallot(entry.cell.created, created);
 }
 
 /** Returns how long this member waits before it attempts an erase (5.3). `random` is in [0, 1). */
-export function eraseDelayMs(config: Config, place: number, key: Key, random: number): number {
-  return (rankOf(config, place, key) + random) * ERASE_RANK_MS;
+export function eraseDelayMs(config: Config, memberIndex: number, key: Key, random: number): number {
+  return (rankOf(config, memberIndex, key) + random) * ERASE_RANK_MS;
 }
 
 /** Returns a member's rank for a key. The order of the members is rotated by the key's hash, so all members agree. */
-export function rankOf({ members: { length } }: Config, place: number, key: Key): number {
+export function rankOf({ members: { length } }: Config, memberIndex: number, key: Key): number {
   // The low bits of the hash are poorly mixed.
-  return place < 0 ? length : (place + (hashText(key) >>> 8)) % length;
+  return memberIndex < 0 ? length : (memberIndex + (hashText(key) >>> 8)) % length;
 }

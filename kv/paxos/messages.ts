@@ -50,7 +50,7 @@ export interface Bind extends Lifetime {
 }
 
 /** The fencing record of a key (PROTOCOL.md, 10.7). */
-export interface Guard {
+export interface FencingRecord {
   /** The key of the lock. */
   readonly lock: Key;
   /** The highest fencing token that the key was written with. */
@@ -76,7 +76,7 @@ export interface Cell {
   /** The highest ballot that was dropped from `history`. */
   readonly historyCut: Ballot;
   /** Absent instead of null, to save memory in the many cells that have no fencing record. */
-  readonly guard?: Guard;
+  readonly fencing?: FencingRecord;
 }
 
 /** An acceptor's state for one key (PROTOCOL.md, 2.2). `acceptedAt` is `ZERO` if it has only promised. */
@@ -90,7 +90,7 @@ export interface Entry {
   /** The epoch in which this member accepted the cell, or 0 if it inherited the cell in a state transfer. */
   acceptedEpoch: number;
   /** The low-water mark when this entry was created, or a higher one from a state transfer. */
-  floorBefore: Ballot;
+  lowWaterBefore: Ballot;
   /** The last lifetime of this key whose end this member has itself observed (5.1). */
   seen: Ballot | null;
 }
@@ -158,16 +158,16 @@ export interface Chosen {
 }
 
 /** All members have accepted the tombstone at `ballot`. The receiver drops the key and raises its low-water mark. */
-export interface Forget {
+export interface Purge {
   readonly kind: 'purge';
   readonly epoch: number;
   readonly key: Key;
   readonly ballot: Ballot;
-  readonly floor: Ballot;
+  readonly lowWater: Ballot;
 }
 
 /** The fields of every reply. `from` is the sender's member index, and `ballot` is the ballot of the request. */
-export interface Answering {
+export interface ReplyHeader {
   readonly from: number;
   readonly epoch: number;
   readonly ballot: Ballot;
@@ -181,7 +181,7 @@ export interface Holding {
   readonly cell: Cell | null;
   readonly chosen: boolean;
   readonly acceptedEpoch: number;
-  readonly floorBefore: Ballot;
+  readonly lowWaterBefore: Ballot;
 }
 
 /** A member's acceptance for a key, together with its observation. */
@@ -189,7 +189,7 @@ export interface Report extends Holding {
   readonly seen: Ballot | null;
 }
 
-export interface Promised extends Answering, Report {
+export interface Promised extends ReplyHeader, Report {
   readonly kind: 'promise';
 }
 
@@ -198,41 +198,41 @@ export interface Promised extends Answering, Report {
  * needed: only the first attempt of a put offers a fast cell, so there is no earlier offer that could have been purged,
  * and a put uses no observations.
  */
-export interface Taken extends Answering {
+export interface Taken extends ReplyHeader {
   readonly kind: 'taken';
 }
 
-export interface Nack extends Answering {
+export interface Nack extends ReplyHeader {
   readonly kind: 'nack';
   readonly promised: Ballot;
-  readonly floor: Ballot;
+  readonly lowWater: Ballot;
 }
 
-export interface Accepted extends Answering {
+export interface Accepted extends ReplyHeader {
   readonly kind: 'accepted';
 }
 
-export interface StateReply extends Answering, Holding {
+export interface StateReply extends ReplyHeader, Holding {
   readonly kind: 'state';
 }
 
 /** The request had an older epoch than the acceptor, whose configuration is `config`. */
-export interface OldEpoch extends Answering {
+export interface OldEpoch extends ReplyHeader {
   readonly kind: 'oldEpoch';
   readonly config: Config;
 }
 
 /** The request had a newer epoch than the acceptor, which lacks the configurations after `epoch`. */
-export interface Behind extends Answering {
+export interface Behind extends ReplyHeader {
   readonly kind: 'behind';
 }
 
 /** The acceptor does not vote in this epoch, at least not yet. `from` is -1 if it is not a member. */
-export interface Inactive extends Answering {
+export interface Inactive extends ReplyHeader {
   readonly kind: 'inactive';
 }
 
-export type RegisterRequest = Prepare | Accept | Read | Chosen | Forget;
+export type RegisterRequest = Prepare | Accept | Read | Chosen | Purge;
 export type RegisterReply = Promised | Taken | Nack | Accepted | StateReply | OldEpoch | Behind | Inactive;
 
 export type KeyedEntry = readonly [Key, Entry];

@@ -6,10 +6,10 @@
  */
 import { ZERO } from './ballot.ts';
 import { eraseChange, putChange, readChange } from './change.ts';
-import { guarded } from './guard.ts';
+import { withFencing } from './guard.ts';
 import type { Change } from './change.ts';
 import type { Offer, OperationKind, Outcome } from './decide.ts';
-import type { Ballot, Cell, Config, Guard, Holding, Key, Lifetime, Promised } from './messages.ts';
+import type { Ballot, Cell, Config, FencingRecord, Holding, Key, Lifetime, Promised } from './messages.ts';
 
 /** An operation in `collecting` has been answered, but waits until all members have accepted its tombstone. */
 export type Phase = 'new' | 'reading' | 'preparing' | 'accepting' | 'waiting' | 'collecting' | 'ended';
@@ -56,7 +56,7 @@ export interface Operation {
   /** The number of members that will never accept anything at this ballot, because they refused or were not asked. */
   nackCount: number;
   /** The number of replies without a usable member index. It may count a member twice, so it only shortens waits. */
-  elsewhereCount: number;
+  unindexedCount: number;
   accepted: number;
   /**
    * The cell in the Accept. `next` is the ballot that is promised with it, and `outcome` the answer once it is chosen.
@@ -85,9 +85,9 @@ export function createPut(
   value: unknown,
   bind: Lifetime | null,
   settings: OperationSettings = {},
-  guard: Guard | null = null,
+  fencing: FencingRecord | null = null,
 ): Operation {
-  return createOperation('put', key, guarded(putChange(value, bind), guard), null, settings);
+  return createOperation('put', key, withFencing(putChange(value, bind), fencing), null, settings);
 }
 
 export function createChange(key: Key, change: Change, settings: OperationSettings = {}): Operation {
@@ -147,7 +147,7 @@ function createOperation(
     isPrepared: false,
     refused: 0,
     nackCount: 0,
-    elsewhereCount: 0,
+    unindexedCount: 0,
     accepted: 0,
     cell: null,
     next: null,
@@ -178,7 +178,7 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.okCount = 0;
   operation.isPrepared = false;
   operation.refused = 0;
-  operation.elsewhereCount = 0;
+  operation.unindexedCount = 0;
   operation.accepted = 0;
   operation.cell = null;
   operation.next = null;

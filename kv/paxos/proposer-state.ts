@@ -1,6 +1,6 @@
 /** The state, effects and time limits of a proposer. The step functions are in `proposer.ts` and `attempt.ts`. */
 import type { Outcome } from './decide.ts';
-import type { Ballot, Cell, Chosen, Config, Forget, Key, RegisterRequest } from './messages.ts';
+import type { Ballot, Cell, Chosen, Config, Purge, Key, RegisterRequest } from './messages.ts';
 import type { Operation } from './operation.ts';
 
 export interface ProposerLimits {
@@ -11,12 +11,12 @@ export interface ProposerLimits {
   readonly slowMsMin: number;
   readonly slowMsMax: number;
   /** How long a member counts as inactive after it has replied `inactive`. */
-  readonly idleMs: number;
+  readonly inactiveMs: number;
   /** How often an unsettled read is repeated before it sends a Prepare, which would preempt a write in flight. */
   readonly rereads: number;
   readonly cachedKeysMax: number;
   /** Whether a key is purged once all members have accepted its tombstone. */
-  readonly forgets: boolean;
+  readonly purges: boolean;
   /**
    * Whether the transport delivers each request at most once, as a single connection does. A refusal then proves that
    * the member has not accepted an earlier copy of the request.
@@ -29,10 +29,10 @@ export const PROPOSER_LIMITS: ProposerLimits = {
   backOffMsMax: 200,
   slowMsMin: 1,
   slowMsMax: 20,
-  idleMs: 100,
+  inactiveMs: 100,
   rereads: 2,
   cachedKeysMax: 10_000,
-  forgets: true,
+  purges: true,
   deliversOnce: true,
 };
 
@@ -52,9 +52,9 @@ export interface Proposer {
   /**
    * The bit mask of members that recently replied `inactive`, as in a state transfer. Attempts do not wait for them.
    */
-  idle: number;
+  inactive: number;
   /** While the active members are not a quorum, no retry starts before this time. */
-  idleUntilMs: number;
+  inactiveUntilMs: number;
   /** Whether operations without a quorum wait until their deadline instead of failing immediately. */
   awaitsQuorum: boolean;
   /** The moving average of the time until a quorum has replied. */
@@ -67,7 +67,7 @@ export interface Proposer {
 export type ProposerEffect =
   | { readonly kind: 'send'; readonly to: number; readonly message: RegisterRequest }
   /** Send this message to all members. It may be delayed and batched. */
-  | { readonly kind: 'hint'; readonly message: Chosen | Forget }
+  | { readonly kind: 'hint'; readonly message: Chosen | Purge }
   | { readonly kind: 'backOff'; readonly operation: Operation; readonly leastMs: number; readonly mostMs: number }
   | { readonly kind: 'answer'; readonly operation: Operation; readonly outcome: Outcome }
   /** An operation has left promises on a key without a value. Collect the key later. */

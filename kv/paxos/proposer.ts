@@ -23,7 +23,7 @@ import {
   keepOffer,
   leave,
   onAccepted,
-  onFewer,
+  onFewerExpected,
   onPromise,
   onRefused,
   onState,
@@ -43,8 +43,8 @@ export function createProposer(number: number, limits: ProposerLimits = PROPOSER
     clock: 0,
     config: null,
     connected: 0,
-    idle: 0,
-    idleUntilMs: 0,
+    inactive: 0,
+    inactiveUntilMs: 0,
     awaitsQuorum: false,
     roundTripMs: 1,
     running: new Map(),
@@ -75,11 +75,11 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
   const operation = proposer.running.get(reply.ballot.round);
   if (operation === undefined || !sameBallot(operation.ballot, reply.ballot)) return;
   const config = operation.config as Config;
-  if (reply.kind === 'inactive' && reply.from < 0) return onElsewhere(proposer, operation, nowMs, out);
+  if (reply.kind === 'inactive' && reply.from < 0) return onUnindexedReply(proposer, operation, nowMs, out);
   if (reply.from < 0 || reply.from >= config.members.length || (proposer.connected & (1 << reply.from)) === 0) return;
   if (reply.epoch !== config.epoch) return;
   const bit = 1 << reply.from;
-  proposer.idle &= ~bit;
+  proposer.inactive &= ~bit;
   switch (reply.kind) {
     case 'promise':
       if ((operation.answered & bit) !== 0) return;
@@ -101,11 +101,11 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
       operation.states = [...operation.states, reply];
       return onState(proposer, operation, nowMs, out);
     case 'nack':
-      proposer.clock = Math.max(proposer.clock, reply.promised.round, reply.floor.round);
+      proposer.clock = Math.max(proposer.clock, reply.promised.round, reply.lowWater.round);
       return onRefused(proposer, operation, bit, true, nowMs, out);
     case 'inactive':
-      proposer.idle |= bit;
-      proposer.idleUntilMs = nowMs + proposer.limits.idleMs;
+      proposer.inactive |= bit;
+      proposer.inactiveUntilMs = nowMs + proposer.limits.inactiveMs;
       return onRefused(proposer, operation, bit, false, nowMs, out);
   }
 }
@@ -117,13 +117,13 @@ function onOtherEpoch(proposer: Proposer, reply: OldEpoch | Behind, nowMs: numbe
   }
   const operation = proposer.running.get(reply.ballot.round);
   if (operation !== undefined && sameBallot(operation.ballot, reply.ballot))
-    onElsewhere(proposer, operation, nowMs, out);
+    onUnindexedReply(proposer, operation, nowMs, out);
 }
 
 /** Handles a reply that has no member index in this configuration. It only reduces the number of expected replies. */
-function onElsewhere(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  operation.elsewhereCount += 1;
-  onFewer(proposer, operation, nowMs, out);
+function onUnindexedReply(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
+  operation.unindexedCount += 1;
+  onFewerExpected(proposer, operation, nowMs, out);
 }
 
 /** Handles all expired waits, attempt timeouts, backoffs and deadlines. */
@@ -137,15 +137,15 @@ export function stepTime(proposer: Proposer, nowMs: number, out: ProposerEffects
 /** Records that a member has connected or disconnected. The shell verifies the member's identity first (3.9). */
 export function stepConnected(
   proposer: Proposer,
-  place: number,
+  memberIndex: number,
   isConnected: boolean,
   nowMs: number,
   out: ProposerEffects,
 ): void {
-  if (isConnected) proposer.connected |= 1 << place;
-  else proposer.connected &= ~(1 << place);
+  if (isConnected) proposer.connected |= 1 << memberIndex;
+  else proposer.connected &= ~(1 << memberIndex);
   if (isConnected) return;
-  for (const operation of Array.from(proposer.running.values())) onFewer(proposer, operation, nowMs, out);
+  for (const operation of Array.from(proposer.running.values())) onFewerExpected(proposer, operation, nowMs, out);
 }
 
 /** Moves to a new configuration. Attempts of the old epoch are restarted, but their offers are kept (3.12). */
@@ -159,7 +159,7 @@ export function stepConfig(
   proposer.config = config;
   stepClock(proposer, config.firstRound);
   proposer.connected = connected;
-  proposer.idle = 0;
+  proposer.inactive = 0;
   proposer.cache.clear();
   for (const operation of Array.from(proposer.running.values())) {
     if (operation.phase === 'collecting') leave(proposer, operation);

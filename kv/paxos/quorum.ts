@@ -18,7 +18,7 @@ export function quorumSize(size: number): number {
   return Math.floor(size / 2) + 1;
 }
 
-export function placeOf(config: Config, member: Member): number {
+export function memberIndexOf(config: Config, member: Member): number {
   return config.members.findIndex((m) => sameMember(m, member));
 }
 

@@ -15,7 +15,7 @@ export function decideRead(replies: readonly Holding[], config: Config): ReadDec
   if (replies.length < quorumSize(config.size)) return { kind: 'unsettled' };
   const chosen = choice(replies);
   if (chosen === null) return { kind: 'done', cell: null };
-  if (mayBeForgotten(chosen, replies, config)) return { kind: 'unsettled' };
+  if (mayBePurged(chosen, replies, config)) return { kind: 'unsettled' };
   return knownChosen(chosen, replies, config) ? { kind: 'done', cell: chosen.cell } : { kind: 'unsettled' };
 }
 
@@ -30,12 +30,12 @@ export function decideRead(replies: readonly Holding[], config: Config): ReadDec
  *
  * This cannot happen if a quorum reports the choice, because one of its members would have had the tombstone.
  */
-function mayBeForgotten({ acceptedAt, fast }: Choice, replies: readonly Holding[], config: Config): boolean {
+function mayBePurged({ acceptedAt, fast }: Choice, replies: readonly Holding[], config: Config): boolean {
   let holders = 0;
-  let hasForgotten = false;
+  let hasPurged = false;
   for (const reply of replies) {
     if (reply.fast === fast && sameBallot(reply.acceptedAt, acceptedAt)) holders += 1;
-    else if (isLower(acceptedAt, reply.floorBefore)) hasForgotten = true;
+    else if (isLower(acceptedAt, reply.lowWaterBefore)) hasPurged = true;
   }
-  return hasForgotten && holders < quorumSize(config.size);
+  return hasPurged && holders < quorumSize(config.size);
 }

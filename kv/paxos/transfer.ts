@@ -7,11 +7,11 @@
  */
 import { KeyMap } from '../key-map.ts';
 import type { Acceptor } from './acceptor.ts';
-import { isLower, isZero, maxBallot, maxFloor, sameBallot, ZERO } from './ballot.ts';
+import { isLower, isZero, maxBallot, maxLowWater, sameBallot, ZERO } from './ballot.ts';
 import { NOTHING_HELD } from './change.ts';
-import { joined } from './entries.ts';
+import { joinTables } from './entries.ts';
 import type { Ballot, Config, Entry, Holding, Key, KeyedEntry, MemberId } from './messages.ts';
-import { choice, placeOf, quorumSize, type Choice } from './quorum.ts';
+import { choice, memberIndexOf, quorumSize, type Choice } from './quorum.ts';
 
 /** How current a member's tables are. */
 export interface Progress {
@@ -57,8 +57,8 @@ export function adopt(acceptor: Acceptor, config: Config, syncedEpoch: number): 
   const progress = { id: acceptor.me.id, syncedEpoch };
   acceptor.config = config;
   acceptor.epoch = config.epoch;
-  acceptor.place = placeOf(config, acceptor.me);
-  acceptor.active = acceptor.place >= 0 && mayVote(config, progress);
+  acceptor.memberIndex = memberIndexOf(config, acceptor.me);
+  acceptor.active = acceptor.memberIndex >= 0 && mayVote(config, progress);
   acceptor.isComplete = isComplete(config, progress);
 }
 
@@ -81,7 +81,7 @@ export function selectSources<T extends Progress>(config: Config, candidates: re
 
 /** The state of one source for a range of keys. */
 export interface SourceState {
-  readonly floor: Ballot;
+  readonly lowWater: Ballot;
   readonly entries: Iterable<KeyedEntry>;
 }
 
@@ -90,25 +90,25 @@ export interface SourceState {
  * Registers are independent, so different ranges can be read at different times, and the acceptor may vote meanwhile.
  * `ownKeys` are the keys that the acceptor already has in that range.
  */
-export function merge(
+export function applyTransfer(
   acceptor: Acceptor,
   config: Config,
   states: readonly SourceState[],
   ownKeys: Iterable<Key> = [],
 ): Key[] {
-  for (const state of states) acceptor.floor = maxFloor(acceptor.floor, state.floor);
-  acceptor.floor = maxFloor(acceptor.floor, floorAfterLoss(config.resetEpoch));
-  acceptor.clock = Math.max(acceptor.clock, acceptor.floor.round);
+  for (const state of states) acceptor.lowWater = maxLowWater(acceptor.lowWater, state.lowWater);
+  acceptor.lowWater = maxLowWater(acceptor.lowWater, lowWaterAfterLoss(config.resetEpoch));
+  acceptor.clock = Math.max(acceptor.clock, acceptor.lowWater.round);
   const changed: Key[] = [];
   const unlisted = new KeyMap<true>();
   for (const key of ownKeys) unlisted.set(key, true);
-  for (const [key, held] of joined(states.map(({ entries }) => entries))) {
+  for (const [key, held] of joinTables(states.map(({ entries }) => entries))) {
     unlisted.delete(key);
-    if (held !== null && mergeKey(acceptor, key, held, isReset(config))) changed.push(key);
+    if (held !== null && transferKey(acceptor, key, held, isReset(config))) changed.push(key);
   }
   // The acceptor's own keys need the sources' low-water mark too. Otherwise: all sources have purged a later value of
   // the key, this member still has an older tombstone, and a retry that finds only that tombstone is applied again.
-  for (const key of unlisted.keys()) if (mergeKey(acceptor, key, [NOTHING_HELD], isReset(config))) changed.push(key);
+  for (const key of unlisted.keys()) if (transferKey(acceptor, key, [NOTHING_HELD], isReset(config))) changed.push(key);
   return changed;
 }
 
@@ -116,24 +116,25 @@ export function merge(
  * Returns the low-water mark of a table that may have lost data before `epoch`. A change may have been applied and then
  * lost, so its retry must end as `unknown` (3.13) instead of concluding that it was never applied.
  */
-export function floorAfterLoss(epoch: number): Ballot {
+export function lowWaterAfterLoss(epoch: number): Ballot {
   return epoch === 0 ? ZERO : { epoch, round: 0, proposer: 0 };
 }
 
-function mergeKey(acceptor: Acceptor, key: Key, held: readonly Holding[], isLossy: boolean): boolean {
+function transferKey(acceptor: Acceptor, key: Key, held: readonly Holding[], isLossy: boolean): boolean {
   const chosen = choice(held) ?? (isLossy ? highestFast(held) : null);
   const own = acceptor.keys.get(key);
   // A retry learns from `lowWaterBefore` that the key may have been purged (3.13), so the highest mark is kept.
-  const floorOf = (one: Holding): Ballot => (isLossy || one === NOTHING_HELD ? acceptor.floor : one.floorBefore);
-  const floorBefore = held.map(floorOf).reduce(maxFloor, own?.floorBefore ?? acceptor.floor);
+  const lowWaterOf = (one: Holding): Ballot =>
+    isLossy || one === NOTHING_HELD ? acceptor.lowWater : one.lowWaterBefore;
+  const lowWaterBefore = held.map(lowWaterOf).reduce(maxLowWater, own?.lowWaterBefore ?? acceptor.lowWater);
   if (chosen !== null && (own === undefined || isLossy || !isNewest(own, chosen))) {
-    const entry = inherit(own, chosen, held, floorBefore);
+    const entry = inherit(own, chosen, held, lowWaterBefore);
     acceptor.clock = Math.max(acceptor.clock, entry.acceptedAt.round);
     acceptor.keys.set(key, entry);
     return true;
   }
-  if (own === undefined || sameBallot(own.floorBefore, floorBefore)) return false;
-  own.floorBefore = floorBefore;
+  if (own === undefined || sameBallot(own.lowWaterBefore, lowWaterBefore)) return false;
+  own.lowWaterBefore = lowWaterBefore;
   return true;
 }
 
@@ -145,7 +146,7 @@ function isNewest(own: Entry, chosen: Choice): boolean {
   return !isZero(own.acceptedAt) && (chosen.fast || (!own.fast && !isLower(own.acceptedAt, chosen.acceptedAt)));
 }
 
-function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[], floorBefore: Ballot): Entry {
+function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[], lowWaterBefore: Ballot): Entry {
   const { acceptedAt, fast, cell } = chosen;
   return {
     promised: own === undefined ? acceptedAt : maxBallot(own.promised, acceptedAt),
@@ -154,7 +155,7 @@ function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[
     cell,
     chosen: held.some((one) => one.chosen && one.fast === fast && sameBallot(one.acceptedAt, acceptedAt)),
     acceptedEpoch: 0,
-    floorBefore,
+    lowWaterBefore,
     seen: null,
   };
 }

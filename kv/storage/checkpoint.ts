@@ -1,5 +1,5 @@
 /** Writes a whole table to a file, while the table keeps changing. */
-import type { Folder } from '../../runtime/index.ts';
+import type { Directory } from '../../runtime/index.ts';
 import { frameOf } from './batches.ts';
 import { RecordWriter } from './records.ts';
 import type { Table } from './table.ts';
@@ -16,12 +16,12 @@ export interface Compaction {
 
 /** Resolves when the file is synced, or early if `signal` aborts. Later changes of the table are in the log. */
 export async function writeCheckpoint(
-  folder: Folder,
+  directory: Directory,
   name: string,
   table: Table,
   { signal, logBytes }: Compaction,
 ): Promise<void> {
-  const file = await folder.create(name);
+  const file = await directory.create(name);
   try {
     let index = 0;
     for (const batch of batchesOf(table, logBytes)) {
@@ -37,7 +37,7 @@ export async function writeCheckpoint(
 function* batchesOf({ info, acceptor }: Table, logBytes: () => number): Generator<Uint8Array> {
   const records = new RecordWriter();
   records.create(info);
-  records.record(info.id, { kind: 'lowWater', floor: acceptor.floor, clock: acceptor.clock });
+  records.record(info.id, { kind: 'lowWater', lowWater: acceptor.lowWater, clock: acceptor.clock });
   let loggedBefore = logBytes();
   for (const cursor = acceptor.keys.snapshot(); cursor.advance();) {
     records.entryAt(info.id, cursor);

@@ -7,8 +7,8 @@
  *   buckets/        the tables (files.ts)
  */
 import { join } from 'node:path';
-import type { Env, Folder } from '../../runtime/index.ts';
-import { io, makeFolder, openFolder, realEnv, syncFolder } from '../../runtime/internal.ts';
+import type { Env, Directory } from '../../runtime/index.ts';
+import { io, makeDirectory, openDirectory, realEnv, syncDirectory } from '../../runtime/internal.ts';
 import { DirectoryInUse, lockDirectory, type DirectoryLock } from './directory-lock.ts';
 import { storageError, unusable } from './error-messages.ts';
 import { generationOf, TableFiles } from './files.ts';
@@ -26,33 +26,33 @@ const LOCK_POLLS = 10;
 export class DataDirectory {
   readonly path: string;
   readonly #env: Env;
-  readonly #folder: Folder;
+  readonly #directory: Directory;
   readonly #lock: DirectoryLock | null;
 
   /** Creates the directory if it is missing. Rejects with `state_in_use` and `state_unusable`. See `lockDirectory`. */
   static async open(path: string, env: Env, holder?: string): Promise<DataDirectory> {
     // A simulated disk has only one user.
-    return new DataDirectory(path, env, env.folder === undefined ? await lock(path, holder) : null);
+    return new DataDirectory(path, env, env.directory === undefined ? await lock(path, holder) : null);
   }
 
   private constructor(path: string, env: Env, held: DirectoryLock | null) {
     this.path = path;
     this.#env = env;
-    this.#folder = folderAt(path, env);
+    this.#directory = directoryAt(path, env);
     this.#lock = held;
   }
 
   tableFiles(generation: number): TableFiles {
-    return new TableFiles(folderAt(join(this.path, TABLES), this.#env), generation);
+    return new TableFiles(directoryAt(join(this.path, TABLES), this.#env), generation);
   }
 
   /** Null for a new directory. Rejects with `state_damaged`, `state_foreign` and errors of the file system. */
   async load(): Promise<HardState | null> {
-    const names = await this.#folder.list();
+    const names = await this.#directory.list();
     if (names.includes(HARD_STATE)) {
       // The previous process may have been killed between the rename and the sync.
-      await this.#folder.sync();
-      return readJson(this.#folder, HARD_STATE);
+      await this.#directory.sync();
+      return readJson(this.#directory, HARD_STATE);
     }
     if (names.includes(OLD_HARD_STATE)) throw storageError('unsupported_format', { path: this.path });
     if ((await tableFilesIn(this.path, this.#env)).length === 0) return null;
@@ -63,7 +63,7 @@ export class DataDirectory {
   async save(hard: HardState): Promise<void> {
     // A file that is written to an empty mount point is hidden when the volume returns, and the node would vote twice.
     await this.assertLocked();
-    await writeJson(this.#folder, HARD_STATE, hard);
+    await writeJson(this.#directory, HARD_STATE, hard);
   }
 
   /** Rejects with `state_unusable` if the path no longer leads to the directory that was locked. */
@@ -76,17 +76,17 @@ export class DataDirectory {
   }
 }
 
-function folderAt(path: string, env: Env): Folder {
-  return env.folder?.(path) ?? openFolder(path, () => env.now());
+function directoryAt(path: string, env: Env): Directory {
+  return env.directory?.(path) ?? openDirectory(path, () => env.now());
 }
 
 async function tableFilesIn(path: string, env: Env): Promise<string[]> {
-  return (await folderAt(join(path, TABLES), env).list()).filter((name) => generationOf(name) !== null);
+  return (await directoryAt(join(path, TABLES), env).list()).filter((name) => generationOf(name) !== null);
 }
 
 async function lock(path: string, holder?: string): Promise<DirectoryLock> {
   try {
-    await withTimeout(makeFolder(path), realEnv);
+    await withTimeout(makeDirectory(path), realEnv);
     const locked = lockDirectory(path, holder);
     return await withTimeout(locked, realEnv, LOCK_POLLS).catch((error: unknown) => {
       locked.then((late) => late.release()).catch(() => undefined);
@@ -114,10 +114,10 @@ export interface DirectoryContents {
 /** Null if there is no node's state at the path. It also works while the node runs. Rejects with `state_unusable`. */
 export async function inspectDataDirectory(path: string): Promise<DirectoryContents | null> {
   try {
-    const folder = folderAt(path, realEnv);
+    const directory = directoryAt(path, realEnv);
     const hasTables = (await tableFilesIn(path, realEnv)).length > 0;
-    if (!hasTables && !(await folder.list()).includes(HARD_STATE)) return null;
-    const hard = await readJson<HardState>(folder, HARD_STATE).catch(() => null);
+    if (!hasTables && !(await directory.list()).includes(HARD_STATE)) return null;
+    const hard = await readJson<HardState>(directory, HARD_STATE).catch(() => null);
     // A node that has never been a member has only empty table files.
     const isUnused = hard?.syncedEpoch === 0 && hard.generation === 1;
     return { node: hard?.name ?? null, hasData: hasTables && !isUnused };
@@ -145,7 +145,7 @@ export async function resetDataDirectories(paths: readonly string[]): Promise<vo
 async function removeState(path: string): Promise<void> {
   const tables = await tableFilesIn(path, realEnv);
   for (const name of [HARD_STATE, `${HARD_STATE}.new`]) await io.remove(join(path, name));
-  await syncFolder(path);
+  await syncDirectory(path);
   for (const name of tables) await io.remove(join(path, TABLES, name));
   await io.rmdir(join(path, TABLES)).catch(() => undefined);
 }

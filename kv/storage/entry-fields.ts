@@ -24,9 +24,9 @@ const ACCEPTED = 4;
 const HOLDING_BITS = 7;
 
 export function writeHolding(writer: TermWriter, holding: Holding): void {
-  const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = holding;
+  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = holding;
   writer.u8((fast ? FAST : 0) | (chosen ? CHOSEN : 0) | (cell !== null ? ACCEPTED : 0));
-  writeBallot(writer, floorBefore);
+  writeBallot(writer, lowWaterBefore);
   if (cell === null) return;
   writeBallot(writer, acceptedAt);
   // The epoch is irrelevant once the cell is known to be chosen. Without it, equal cells have equal bytes on all
@@ -40,25 +40,26 @@ export function readHolding(reader: FieldReader): Holding {
   const bits = reader.u8();
   const isAccepted = (bits & ACCEPTED) !== 0;
   if (bits > HOLDING_BITS || (bits !== 0 && !isAccepted)) throw malformed('invalid entry flags');
-  const floorBefore = readBallot(reader);
-  if (!isAccepted) return { acceptedAt: ZERO, fast: false, cell: null, chosen: false, acceptedEpoch: 0, floorBefore };
+  const lowWaterBefore = readBallot(reader);
+  if (!isAccepted)
+    return { acceptedAt: ZERO, fast: false, cell: null, chosen: false, acceptedEpoch: 0, lowWaterBefore };
   const acceptedAt = readBallot(reader);
   if (isZero(acceptedAt)) throw malformed('a cell without its ballot');
   const acceptedEpoch = readCount(reader);
   const cell = readCell(reader);
-  return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, floorBefore };
+  return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, lowWaterBefore };
 }
 
 /** The part of an entry that is stored and transferred. It excludes the observation. */
-type Standing = Holding & { readonly promised: Ballot };
+type StoredEntry = Holding & { readonly promised: Ballot };
 
 /** Writes a key and its entry for a state transfer or a file. */
-export function writeEntry(writer: TermWriter, key: string, entry: Standing): void {
+export function writeEntry(writer: TermWriter, key: string, entry: StoredEntry): void {
   writeText(writer, key);
-  writeStanding(writer, entry);
+  writeStoredEntry(writer, entry);
 }
 
-function writeStanding(writer: TermWriter, entry: Standing): void {
+function writeStoredEntry(writer: TermWriter, entry: StoredEntry): void {
   // A ballot takes 16 bytes, and the promise of most keys is their acceptance.
   writeBallot(writer, sameBallot(entry.promised, entry.acceptedAt) ? ZERO : entry.promised);
   writeHolding(writer, entry);
@@ -66,7 +67,7 @@ function writeStanding(writer: TermWriter, entry: Standing): void {
 
 export function readEntry(reader: FieldReader): KeyedEntry {
   const key = readText(reader);
-  return [key, readStanding(reader)];
+  return [key, readStoredEntry(reader)];
 }
 
 /** Reads entries until the end of the input. */
@@ -82,21 +83,21 @@ const packing: TermWriter = new TermWriter(4096);
  */
 export function packEntry(entry: Entry): TermWriter {
   packing.position = 0;
-  writeStanding(packing, entry);
+  writeStoredEntry(packing, entry);
   if (entry.seen !== null) writeBallot(packing, entry.seen);
   return packing;
 }
 
 export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entry {
-  const reader = FieldReader.again(bytes, start, end);
-  const entry = readStanding(reader);
+  const reader = FieldReader.trusted(bytes, start, end);
+  const entry = readStoredEntry(reader);
   if (!reader.isAtEnd) entry.seen = readBallot(reader);
   return entry;
 }
 
-function readStanding(reader: FieldReader): Entry {
+function readStoredEntry(reader: FieldReader): Entry {
   const written = readBallot(reader);
-  const { acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore } = readHolding(reader);
+  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = readHolding(reader);
   const promised = isZero(written) ? acceptedAt : written;
-  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen: null };
+  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen: null };
 }

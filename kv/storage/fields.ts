@@ -18,7 +18,7 @@ import { isPid, type Pid } from '../../runtime/index.ts';
 import { VALUE_BYTES_MAX } from '../key.ts';
 import { isZero, ZERO } from '../paxos/ballot.ts';
 import { HISTORY_MAX, withLife } from '../paxos/change.ts';
-import type { Ballot, Cell, Guard, Lifetime } from '../paxos/messages.ts';
+import type { Ballot, Cell, FencingRecord, Lifetime } from '../paxos/messages.ts';
 
 /**
  * The highest round that is accepted. A node continues from any round that it receives, and must stay a safe integer.
@@ -35,7 +35,7 @@ const OWN = { isOwnNode: true, atoms: OWN_ATOMS };
 /** Reads fields in sequence. */
 export class FieldReader extends TermReader {
   /** Whether values are skipped and read as empty strings. This saves copies when the input is only validated. */
-  skimsValues = false;
+  skipsValues = false;
 
   /** `isOwn` means that the bytes come from this node's threads or disk, not from a peer. */
   constructor(bytes: Uint8Array, isOwn = false) {
@@ -43,7 +43,7 @@ export class FieldReader extends TermReader {
   }
 
   /** Creates a reader for bytes that were already validated, or that this node wrote. */
-  static again(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
+  static trusted(bytes: Uint8Array, start = 0, end: number = bytes.length): FieldReader {
     const reader = new FieldReader(bytes, true);
     // The limits are skipped, but the bytes must decode to the same terms as when they were validated.
     reader.isOwnNode = false;
@@ -175,12 +175,12 @@ const LIVE = 1;
 const ONCE = 2;
 const VALUE = 4;
 const BOUND = 8;
-const GUARDED = 16;
+const FENCING = 16;
 const HISTORY = 32;
 const CELL_BITS = 63;
 
 export function writeCell(writer: TermWriter, cell: Cell): void {
-  const { live, once, bind, guard, history, historyCut } = cell;
+  const { live, once, bind, fencing, history, historyCut } = cell;
   const value = cell.value as string | null;
   const hasHistory = history.length > 0 || !isZero(historyCut);
   writer.u8(
@@ -188,7 +188,7 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
       (once ? ONCE : 0) |
       (value !== null ? VALUE : 0) |
       (bind !== null ? BOUND : 0) |
-      (guard !== undefined ? GUARDED : 0) |
+      (fencing !== undefined ? FENCING : 0) |
       (hasHistory ? HISTORY : 0),
   );
   writeBallot(writer, cell.created);
@@ -200,7 +200,7 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
     writeLifetime(writer, bind);
     writeBallot(writer, bind.life);
   }
-  if (guard !== undefined) writeGuard(writer, guard);
+  if (fencing !== undefined) writeFencing(writer, fencing);
   if (value !== null) writeText(writer, value);
 }
 
@@ -209,9 +209,9 @@ function writeHistory(writer: ByteWriter, history: readonly Ballot[]): void {
   writeCount(writer, history.length);
   let newer = ZERO;
   for (const b of history) {
-    const isOfRun = b.proposer === newer.proposer && b.epoch === newer.epoch && b.round < newer.round;
-    writeCount(writer, isOfRun ? newer.round - b.round : 0);
-    if (!isOfRun) writeBallot(writer, b);
+    const continuesRun = b.proposer === newer.proposer && b.epoch === newer.epoch && b.round < newer.round;
+    writeCount(writer, continuesRun ? newer.round - b.round : 0);
+    if (!continuesRun) writeBallot(writer, b);
     newer = b;
   }
 }
@@ -237,7 +237,7 @@ export function readCell(reader: FieldReader): Cell {
   const historyCut = (bits & HISTORY) === 0 ? ZERO : readBallot(reader);
   const history = (bits & HISTORY) === 0 ? NO_HISTORY : readHistory(reader);
   const bind = (bits & BOUND) === 0 ? null : withLife(readLifetime(reader), readBallot(reader));
-  const guard = (bits & GUARDED) === 0 ? null : readGuard(reader);
+  const fencing = (bits & FENCING) === 0 ? null : readFencing(reader);
   const value = (bits & VALUE) === 0 ? null : readValue(reader);
   const cell: Cell = {
     live: (bits & LIVE) !== 0,
@@ -248,7 +248,7 @@ export function readCell(reader: FieldReader): Cell {
     history,
     historyCut,
   };
-  return guard === null ? cell : { ...cell, guard };
+  return fencing === null ? cell : { ...cell, fencing };
 }
 
 export function assertValueSize(bytes: number): void {
@@ -256,7 +256,7 @@ export function assertValueSize(bytes: number): void {
 }
 
 function readValue(reader: FieldReader): string {
-  if (!reader.skimsValues) return readText(reader);
+  if (!reader.skipsValues) return readText(reader);
   const length = readCount(reader);
   assertValueSize(length);
   reader.need(length);
@@ -264,12 +264,12 @@ function readValue(reader: FieldReader): string {
   return '';
 }
 
-export function writeGuard(writer: ByteWriter, { lock, token }: Guard): void {
+export function writeFencing(writer: ByteWriter, { lock, token }: FencingRecord): void {
   writeText(writer, lock);
   writeCount(writer, token);
 }
 
-export function readGuard(reader: TermReader): Guard {
+export function readFencing(reader: TermReader): FencingRecord {
   return { lock: readText(reader), token: readCount(reader) };
 }
 

@@ -6,7 +6,7 @@
  *   1.wal-7, 1.wal-8     the segments of the write-ahead log
  *   1.synced-8-25        an empty file: at least 25 batches of segment 8 were synced
  */
-import type { Folder } from '../../runtime/index.ts';
+import type { Directory } from '../../runtime/index.ts';
 
 /** A log segment, and a number of batches in it. */
 export interface LogPosition {
@@ -37,11 +37,11 @@ export function generationOf(name: string): number | null {
 }
 
 export class TableFiles {
-  readonly folder: Folder;
+  readonly directory: Directory;
   readonly generation: number;
 
-  constructor(folder: Folder, generation: number) {
-    this.folder = folder;
+  constructor(directory: Directory, generation: number) {
+    this.directory = directory;
     this.generation = generation;
   }
 
@@ -75,9 +75,9 @@ export class TableFiles {
 
   /** Files that quorate did not write are never removed. */
   async remove(isObsolete: (name: string, isOwnGeneration: boolean) => boolean): Promise<void> {
-    for (const name of await this.folder.list()) {
+    for (const name of await this.directory.list()) {
       const generation = generationOf(name);
-      if (generation !== null && isObsolete(name, generation === this.generation)) await this.folder.remove(name);
+      if (generation !== null && isObsolete(name, generation === this.generation)) await this.directory.remove(name);
     }
   }
 }

@@ -43,7 +43,7 @@ export class Journal {
   static async open(options: JournalOptions, recovered: Recovered): Promise<Journal> {
     const { files } = options;
     const watermark = files.watermark(recovered.synced);
-    await (await files.folder.create(watermark)).close();
+    await (await files.directory.create(watermark)).close();
     await files.remove((name) => name !== watermark && files.watermarkIn(name) !== null);
     const [segment, manifest] = await startSegment(files, recovered.manifest);
     return new Journal(options, { ...recovered, manifest }, segment);
@@ -149,7 +149,7 @@ export class Journal {
       if (this.#dirty.delete(table)) {
         table.checkpoint = { segment: segment.number, bytes: table.acceptor.keys.bytes };
         const name = files.checkpoint({ table: table.info.id, segment: segment.number });
-        await writeCheckpoint(files.folder, name, table, { signal, logBytes: () => this.#logBytes });
+        await writeCheckpoint(files.directory, name, table, { signal, logBytes: () => this.#logBytes });
       }
       if (table.checkpoint !== null) checkpoints.push({ table: table.info.id, segment: table.checkpoint.segment });
     }
@@ -162,7 +162,7 @@ export class Journal {
 async function startSegment(files: TableFiles, before: Manifest): Promise<readonly [Segment, Manifest]> {
   const number = before.lastSegment + 1;
   const manifest = { ...before, lastSegment: number };
-  const file = await files.folder.create(files.segment(number), true);
+  const file = await files.directory.create(files.segment(number), true);
   try {
     await commit(files, manifest);
   } catch (error) {
@@ -175,8 +175,8 @@ async function startSegment(files: TableFiles, before: Manifest): Promise<readon
 /** Replaces the manifest, and removes the checkpoints and segments that it does not list. */
 async function commit(files: TableFiles, manifest: Manifest): Promise<void> {
   // Otherwise a power loss could leave the new manifest without the names of the files that it lists.
-  await files.folder.sync();
-  await writeJson(files.folder, files.manifest, manifest);
+  await files.directory.sync();
+  await writeJson(files.directory, files.manifest, manifest);
   const listed = new Set([files.manifest, ...files.listedIn(manifest)]);
   await files.remove((name, isOwn) => isOwn && !listed.has(name) && files.watermarkIn(name) === null);
 }

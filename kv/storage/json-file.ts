@@ -1,29 +1,29 @@
 /** Small files that are replaced atomically: a line with a checksum, followed by JSON. */
 import { createHash } from 'node:crypto';
-import type { Folder } from '../../runtime/index.ts';
+import type { Directory } from '../../runtime/index.ts';
 import { storageError } from './error-messages.ts';
 
 /** The version of all files in a data directory. */
 const FORMAT = 4;
 
 /** After a crash, the file has either its old or its new content. */
-export async function writeJson(folder: Folder, name: string, value: unknown): Promise<void> {
+export async function writeJson(directory: Directory, name: string, value: unknown): Promise<void> {
   const body = JSON.stringify({ format: FORMAT, value });
-  const file = await folder.create(`${name}.new`);
+  const file = await directory.create(`${name}.new`);
   try {
     await file.write(Buffer.from(`${checksum(body)}\n${body}`));
     await file.sync();
   } finally {
     await file.close();
   }
-  await folder.rename(`${name}.new`, name);
-  await folder.sync();
+  await directory.rename(`${name}.new`, name);
+  await directory.sync();
 }
 
 /** Rejects with `state_damaged` if the checksum is wrong, and with `state_foreign` if the format is unknown. */
-export async function readJson<T>(folder: Folder, name: string): Promise<T> {
-  const path = `${folder.place}/${name}`;
-  const file = await folder.open(name);
+export async function readJson<T>(directory: Directory, name: string): Promise<T> {
+  const path = `${directory.path}/${name}`;
+  const file = await directory.open(name);
   const text = Buffer.from(await file.read(0, file.size).finally(() => file.close())).toString();
   const body = text.slice(text.indexOf('\n') + 1);
   if (text !== `${checksum(body)}\n${body}`) throw storageError('file_corrupt', { path });

@@ -23,15 +23,15 @@ import { writeEntryAt } from './keys/shards.ts';
 const CREATE = 1;
 const SELECT = 2;
 const ENTRY = 3;
-const FORGOTTEN = 4;
+const PURGED = 4;
 const CHOSEN = 5;
-const FLOOR = 6;
+const LOW_WATER = 6;
 const AFTER = 7;
 const END = 8;
 
 export type TableRecord =
   | StoredRecord
-  | { readonly kind: 'lowWater'; readonly floor: Ballot; readonly clock: number }
+  | { readonly kind: 'lowWater'; readonly lowWater: Ballot; readonly clock: number }
   /** The chosen hint, which may be lost. It only spares the member from settling every key after a restart. */
   | { readonly kind: 'chosen'; readonly key: Key; readonly acceptedAt: Ballot };
 
@@ -70,12 +70,12 @@ export class RecordWriter {
         writer.u8(ENTRY);
         return writeEntry(writer, record.key, record.entry);
       case 'purged':
-        writer.u8(FORGOTTEN);
+        writer.u8(PURGED);
         writeText(writer, record.key);
-        return writeBallot(writer, record.floor);
+        return writeBallot(writer, record.lowWater);
       case 'lowWater':
-        writer.u8(FLOOR);
-        writeBallot(writer, record.floor);
+        writer.u8(LOW_WATER);
+        writeBallot(writer, record.lowWater);
         return writeCount(writer, record.clock);
       case 'chosen':
         writer.u8(CHOSEN);
@@ -139,10 +139,10 @@ function readTableRecord(kind: number, reader: FieldReader): TableRecord {
       const [key, entry] = readEntry(reader);
       return { kind: 'entry', key, entry };
     }
-    case FORGOTTEN:
-      return { kind: 'purged', key: readText(reader), floor: readBallot(reader) };
-    case FLOOR:
-      return { kind: 'lowWater', floor: readBallot(reader), clock: readCount(reader) };
+    case PURGED:
+      return { kind: 'purged', key: readText(reader), lowWater: readBallot(reader) };
+    case LOW_WATER:
+      return { kind: 'lowWater', lowWater: readBallot(reader), clock: readCount(reader) };
     case CHOSEN:
       return { kind: 'chosen', key: readText(reader), acceptedAt: readBallot(reader) };
     default:

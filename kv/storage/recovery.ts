@@ -34,13 +34,13 @@ export const NOTHING_RECOVERED: Recovered = {
  * the files. `onProgress` is called regularly.
  */
 export async function recover(files: TableFiles, me: Member, env: Env, onProgress: () => void): Promise<Recovered> {
-  const { folder } = files;
-  const names = await folder.list();
+  const { directory } = files;
+  const names = await directory.list();
   const assertExists = (name: string): void => {
-    if (!names.includes(name)) throw storageError('file_missing', { path: `${folder.place}/${name}` });
+    if (!names.includes(name)) throw storageError('file_missing', { path: `${directory.path}/${name}` });
   };
   assertExists(files.manifest);
-  const manifest = await readJson<Manifest>(folder, files.manifest);
+  const manifest = await readJson<Manifest>(directory, files.manifest);
   files.listedIn(manifest).forEach(assertExists);
   const recovery = new Recovery(files, me, env, onProgress);
   for (const checkpoint of manifest.checkpoints) await recovery.readCheckpoint(checkpoint);
@@ -124,7 +124,7 @@ class Recovery implements Replay {
   }
 
   async #read(name: string): Promise<{ end: End; size: number; batches: number; lastBatch: Uint8Array | null }> {
-    const file = await this.#files.folder.open(name);
+    const file = await this.#files.directory.open(name);
     let batches = 0;
     let lastBatch: Uint8Array | null = null;
     const take = async (content: Uint8Array): Promise<void> => {
@@ -146,6 +146,6 @@ class Recovery implements Replay {
   }
 
   #corrupt(name: string): Error {
-    return storageError('file_corrupt', { path: `${this.#files.folder.place}/${name}` });
+    return storageError('file_corrupt', { path: `${this.#files.directory.path}/${name}` });
   }
 }

@@ -32,14 +32,14 @@ export function assertEntry([key, { cell }]: KeyedEntry): void {
   assertHeld(key, cell);
 }
 
-export function assertHeld(key: Key, cell: Cell | null, isJudged = false): void {
-  if (key === PROBE_KEY ? cell?.live === true : !isJudged) assertKey(key);
+export function assertHeld(key: Key, cell: Cell | null, isValidated = false): void {
+  if (key === PROBE_KEY ? cell?.live === true : !isValidated) assertKey(key);
   if (cell !== null) assertCell(cell);
 }
 
-export function assertCell({ value, bind, guard }: Cell): void {
+export function assertCell({ value, bind, fencing }: Cell): void {
   if (typeof value === 'string') assertValueSize(value.length);
-  if (guard !== undefined) assertKey(guard.lock);
+  if (fencing !== undefined) assertKey(fencing.lock);
   if (bind === null) return;
   if (bind.key !== null) assertKey(bind.key.key);
   if (bind.node !== null && !isName(bind.node)) throw malformed('an invalid node name in a lifetime');

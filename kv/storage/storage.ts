@@ -11,7 +11,7 @@
 import type { Env } from '../../runtime/index.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key, Member } from '../paxos/messages.ts';
-import { floorAfterLoss } from '../paxos/transfer.ts';
+import { lowWaterAfterLoss } from '../paxos/transfer.ts';
 import type { TableFiles } from './files.ts';
 import { destroyedEpoch, type ClusterConfig } from './hard-state.ts';
 import { Journal } from './journal.ts';
@@ -107,10 +107,10 @@ export class Storage {
     const id = this.#journal?.takeTableId() ?? 0;
     const table = new Table({ id, bucket, createdEpoch: config.epoch }, this.#options.me);
     table.adopt(config, this.#syncedEpoch);
-    table.acceptor.floor = floorAfterLoss(Math.max(config.resetEpoch, destroyedEpoch(config, bucket)));
+    table.acceptor.lowWater = lowWaterAfterLoss(Math.max(config.resetEpoch, destroyedEpoch(config, bucket)));
     this.#tables.set(bucket, table);
     this.#journal?.add(table);
-    this.record(table, { kind: 'lowWater', floor: table.acceptor.floor, clock: 0 });
+    this.record(table, { kind: 'lowWater', lowWater: table.acceptor.lowWater, clock: 0 });
     return table;
   }
 

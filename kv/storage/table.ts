@@ -3,7 +3,7 @@
  * tree, so an empty table always means that the member has never promised anything (PROTOCOL.md, 7).
  */
 import { createAcceptor, type Acceptor } from '../paxos/acceptor.ts';
-import { maxFloor, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { maxLowWater, sameBallot, ZERO } from '../paxos/ballot.ts';
 import type { Ballot, Config, Member } from '../paxos/messages.ts';
 import { adopt } from '../paxos/transfer.ts';
 import type { TableInfo } from './files.ts';
@@ -52,9 +52,9 @@ export class Table {
         return this.#raise(ZERO, record.entry.promised.round);
       case 'purged':
         acceptor.keys.delete(record.key);
-        return this.#raise(record.floor, record.floor.round);
+        return this.#raise(record.lowWater, record.lowWater.round);
       case 'lowWater':
-        return this.#raise(record.floor, record.clock);
+        return this.#raise(record.lowWater, record.clock);
       case 'chosen': {
         const entry = acceptor.keys.get(record.key);
         if (entry !== undefined && sameBallot(entry.acceptedAt, record.acceptedAt)) entry.chosen = true;
@@ -63,8 +63,8 @@ export class Table {
     }
   }
 
-  #raise(floor: Ballot, clock: number): void {
-    this.acceptor.floor = maxFloor(this.acceptor.floor, floor);
+  #raise(lowWater: Ballot, clock: number): void {
+    this.acceptor.lowWater = maxLowWater(this.acceptor.lowWater, lowWater);
     this.acceptor.clock = Math.max(this.acceptor.clock, clock);
   }
 }

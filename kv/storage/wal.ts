@@ -154,7 +154,7 @@ export class WriteAheadLog {
     this.#watermarkTimer?.cancel();
     this.#watermarkTimer = null;
     const name = this.#files.watermark(this.#synced);
-    if (name !== this.#watermark) await withTimeout(this.#files.folder.rename(this.#watermark, name), this.#env);
+    if (name !== this.#watermark) await withTimeout(this.#files.directory.rename(this.#watermark, name), this.#env);
     this.#watermark = name;
   }
 }

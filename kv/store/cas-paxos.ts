@@ -13,22 +13,22 @@ import { hasCode } from '../../runtime/index.ts';
 import {
   applyChange,
   changeOf,
-  notAtOnce,
-  refusedBy,
+  asyncChangeError,
+  fencedResult,
   type Applied,
   type ChangeFunction,
 } from '../bucket/operations/apply-change.ts';
-import { isBucketHere } from '../bucket/client.ts';
+import { isBucketRunning } from '../bucket/client.ts';
 import { localBucket } from '../bucket/context.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
-import { accepted, decodeValue, encodeKey } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeKey } from '../key.ts';
 import { writeOptions, type RegisterOptions, type WriteOptions } from '../bucket/operations/kv-options.ts';
 import { liveCell, withLifetime } from '../bucket/operations/lifetime.ts';
 import { newestChange, type Expected, type Written } from '../paxos/change.ts';
-import type { Cell, Guard, Key, Lifetime } from '../paxos/messages.ts';
-import { plain, type Done } from '../bucket/operations/results.ts';
-import { asOperation, runHere, runRequest } from '../bucket/operations/run-request.ts';
+import type { Cell, FencingRecord, Key, Lifetime } from '../paxos/messages.ts';
+import { plainStyle, type Done } from '../bucket/operations/results.ts';
+import { traceOperation, runOnLocalProposer, runRequest } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
 import { pause } from '../common/waiting.ts';
 import { ThreadCache } from './thread-cache.ts';
@@ -41,7 +41,7 @@ export type QueryFunction<T, R> = (value: T | null) => R;
  * One in this many compare-and-swap attempts is preceded by a random pause, which lets competing writers finish.
  * Pausing before every attempt would let the expected cell go stale.
  */
-const EAGER_SWAPS = 5;
+const SWAPS_PER_PAUSE = 5;
 const PAUSE_MS_MAX = 20;
 
 /**
@@ -103,25 +103,29 @@ export type Changed = Applied & { readonly kind: 'keep' | 'write' };
 
 /** Applies a change function to a key atomically. `operation` names the public function in errors. */
 export async function changeRegister(
-  of: string,
+  operation: string,
   key: unknown,
   change: ChangeFunction,
   options: WriteOptions,
 ): Promise<Changed> {
-  const read = writeOptions(of, options);
+  const read = writeOptions(operation, options);
   const { bucket, guard } = read;
   if (typeof change !== 'function')
-    throw new StoreError('invalid_value', 'not-applied', `${of}: change must be a function of the current value`);
+    throw new StoreError(
+      'invalid_value',
+      'not-applied',
+      `${operation}: change must be a function of the current value`,
+    );
   // An async function is refused without calling it. Otherwise its body would keep running after the refusal.
-  if (isAsyncFunction(change)) throw notAtOnce();
-  const encoded = accepted(of, encodeKey(key));
-  return await asOperation(bucket, 'change', key, () =>
+  if (isAsyncFunction(change)) throw asyncChangeError();
+  const encoded = unwrapChecked(operation, encodeKey(key));
+  return await traceOperation(bucket, 'change', key, () =>
     withLifetime(read, options, ({ lifetime, timeoutMs }) => {
       const at = runningScheduler();
       if (at === null) return refuseNoNode();
       const deadline = at.env.now() + timeoutMs;
       const target: Target = { bucket, key: encoded, lifetime: lifetime ?? 'kept', guard, deadline };
-      return (localBucket(at, bucket) === undefined ? changeBySwaps : changeHere)(at, target, change, options);
+      return (localBucket(at, bucket) === undefined ? changeBySwaps : changeInProposer)(at, target, change, options);
     }).then(unlessFailed),
   );
 }
@@ -132,20 +136,20 @@ function unlessFailed(applied: Applied): Changed {
 }
 
 /** A change that took effect keeps its result, even if the key has been overwritten since. */
-const asApplied = plain(({ result }) => result as Applied);
-const asDone = plain((outcome: Done) => outcome);
+const asApplied = plainStyle(({ result }) => result as Applied);
+const asDone = plainStyle((outcome: Done) => outcome);
 
 /** The key that a change applies to, and the conditions of its write. */
 interface Target {
   readonly bucket: string;
   readonly key: Key;
   readonly lifetime: Lifetime | null | 'kept';
-  readonly guard: Guard | null;
+  readonly guard: FencingRecord | null;
   readonly deadline: number;
 }
 
 /** Runs the change function inside the proposer's step. */
-async function changeHere(
+async function changeInProposer(
   at: Scheduler,
   target: Target,
   change: ChangeFunction,
@@ -155,7 +159,9 @@ async function changeHere(
   const timeoutMs = deadline - at.env.now();
   const request = { kind: 'change', key, change: changeOf(change, lifetime, guard), timeoutMs } as const;
   // The proposer may have restarted on another thread.
-  return (await runHere(at, bucket, request, options, asApplied)) ?? changeBySwaps(at, target, change, options);
+  return (
+    (await runOnLocalProposer(at, bucket, request, options, asApplied)) ?? changeBySwaps(at, target, change, options)
+  );
 }
 
 /**
@@ -170,7 +176,7 @@ async function changeBySwaps(
 ): Promise<Applied> {
   const leftMs = (): number => timeLeft(at, bucket, deadline);
   let cell = cells.get(at, bucket, key);
-  let isPresent = false;
+  let isFresh = false;
   const turn = new KeyTurn(at, bucket, key);
   try {
     for (let swaps = 0; ;) {
@@ -178,21 +184,21 @@ async function changeBySwaps(
         turn.pass();
         cell = await runRequest(bucket, { kind: 'get', key, timeoutMs: leftMs() }, options, liveCell);
         cells.set(at, bucket, key, cell);
-        isPresent = true;
+        isFresh = true;
       }
       const applied = applyChange(change, cell);
       if (applied.kind !== 'write') {
-        if (isPresent) return applied;
+        if (isFresh) return applied;
         cell = undefined; // The cached cell may be stale, and a result without a write must come from a current read.
         continue;
       }
       if (!turn.take()) {
-        if (!(await turn.wait(leftMs(), options.signal))) throw missedTurn(bucket, options);
-        if (!isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
-        [cell, isPresent] = [cells.get(at, bucket, key) ?? cell, false];
+        if (!(await turn.wait(leftMs(), options.signal))) throw missedTurnError(bucket, options);
+        if (!isBucketRunning(at, bucket)) throw stopped(bucket, 'not-applied');
+        [cell, isFresh] = [cells.get(at, bucket, key) ?? cell, false];
         continue;
       }
-      if (++swaps % EAGER_SWAPS === 0) await pause(at.env, at.env.random() * PAUSE_MS_MAX, options.signal);
+      if (++swaps % SWAPS_PER_PAUSE === 0) await pause(at.env, at.env.random() * PAUSE_MS_MAX, options.signal);
       const expected: Expected = cell?.live === true ? newestChange(cell) : 'absent';
       const request = {
         kind: 'write',
@@ -207,10 +213,10 @@ async function changeBySwaps(
         ? swapOrWait(at, bucket, request, options, turn)
         : runRequest(bucket, request, options, asDone));
       if (outcome.kind === 'applied') return applied;
-      [cell, isPresent] = [outcome.cell, true];
+      [cell, isFresh] = [outcome.cell, true];
       cells.set(at, bucket, key, cell);
       if ((outcome.result as Written) === 'written') return applied;
-      if ((outcome.result as Written) === 'fenced') return refusedBy(cell, guard);
+      if ((outcome.result as Written) === 'fenced') return fencedResult(cell, guard);
     }
   } finally {
     turn.pass();
@@ -238,14 +244,14 @@ async function swapOrWait(
 function timeLeft(at: Scheduler, bucket: string, deadline: number): number {
   const leftMs = deadline - at.env.now();
   if (leftMs > 0) return leftMs;
-  throw crowded(bucket);
+  throw contentionTimeout(bucket);
 }
 
-export function missedTurn(bucket: string, { signal }: RegisterOptions): StoreError {
-  return signal?.aborted === true ? aborted('not-applied') : crowded(bucket);
+export function missedTurnError(bucket: string, { signal }: RegisterOptions): StoreError {
+  return signal?.aborted === true ? aborted('not-applied') : contentionTimeout(bucket);
 }
 
-function crowded(bucket: string): StoreError {
+function contentionTimeout(bucket: string): StoreError {
   const message = `bucket ${bucket}: timed out while competing with other changes of the key; nothing was written`;
   return new StoreError('timeout', 'not-applied', message);
 }

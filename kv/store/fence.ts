@@ -1,10 +1,10 @@
 /** Raises the fencing token that a key remembers, without changing its value (kv/paxos/PROTOCOL.md, 10.7). */
-import { accepted, encodeKey } from '../key.ts';
+import { unwrapChecked, encodeKey } from '../key.ts';
 import { fenced, type HeldLock } from '../bucket/operations/holding.ts';
 import { holdingOptions, type RegisterOptions } from '../bucket/operations/kv-options.ts';
-import { plain } from '../bucket/operations/results.ts';
+import { plainStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
-import type { Guard } from '../paxos/messages.ts';
+import type { FencingRecord } from '../paxos/messages.ts';
 
 export type { HeldLock, HoldState } from '../bucket/operations/holding.ts';
 
@@ -15,12 +15,12 @@ export async function fenceKey(holding: HeldLock, key: unknown, options: FenceOp
   const { bucket, timeoutMs, guard } = holdingOptions(operation, { ...options, holding });
   const request = {
     kind: 'fence',
-    key: accepted(operation, encodeKey(key)),
-    guard: guard as Guard,
+    key: unwrapChecked(operation, encodeKey(key)),
+    guard: guard as FencingRecord,
     timeoutMs,
   } as const;
-  const style = plain((outcome) => {
-    if (outcome.kind === 'ok' && outcome.result === 'fenced') throw fenced(outcome.cell?.guard, guard);
+  const style = plainStyle((outcome) => {
+    if (outcome.kind === 'ok' && outcome.result === 'fenced') throw fenced(outcome.cell?.fencing, guard);
   });
   await runRequest(bucket, request, options, style);
 }

@@ -5,12 +5,12 @@
  * transactions, and listings are not snapshots.
  */
 import { AsyncResource } from 'node:async_hooks';
-import { Anew, AS_IT_IS, type ChangeFunction } from '../bucket/operations/apply-change.ts';
+import { ForcedWrite, NO_WRITE, type ChangeFunction } from '../bucket/operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';
 import { PaxosKV } from './paxos-kv.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../bucket/operations/holding.ts';
-import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
   holdingOptions,
   readScanOptions,
@@ -22,8 +22,8 @@ import {
 } from '../bucket/operations/kv-options.ts';
 import { liveCell, withLifetime } from '../bucket/operations/lifetime.ts';
 import type { Written } from '../paxos/change.ts';
-import type { Guard } from '../paxos/messages.ts';
-import { plain, type Done, type Style } from '../bucket/operations/results.ts';
+import type { FencingRecord } from '../paxos/messages.ts';
+import { plainStyle, type Done, type ResultStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
 import { equalTerms } from '../../runtime/internal.ts';
 import { watch } from './watch/watch.ts';
@@ -49,7 +49,7 @@ const LIST_READS_MAX = 32;
  */
 async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<T | null> {
   const { bucket, timeoutMs } = registerOptions('kv.get', options);
-  const request = { kind: 'get', key: accepted('kv.get', encodeKey(key)), timeoutMs } as const;
+  const request = { kind: 'get', key: unwrapChecked('kv.get', encodeKey(key)), timeoutMs } as const;
   const cell = await runRequest(bucket, request, options, liveCell);
   return cell === null ? null : (decodeValue(cell.value) as T);
 }
@@ -67,15 +67,15 @@ async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Pr
  * effect. A key that was created by `PaxosKV.put` cannot be changed (`write_once`).
  */
 async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
-  const of = 'kv.set';
-  const read = writeOptions(of, options);
-  if (value === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: the value is undefined`);
-  const stored = value === null ? null : accepted(of, encodeValue(value));
-  const encoded = accepted(of, encodeKey(key));
+  const operation = 'kv.set';
+  const read = writeOptions(operation, options);
+  if (value === undefined) throw new StoreError('invalid_value', 'not-applied', `${operation}: the value is undefined`);
+  const stored = value === null ? null : unwrapChecked(operation, encodeValue(value));
+  const encoded = unwrapChecked(operation, encodeKey(key));
   const { bucket, guard } = read;
   await withLifetime(read, options, ({ lifetime, timeoutMs }) => {
     const write = { kind: 'write', value: stored, lifetime: lifetime ?? 'kept', expected: 'any', guard } as const;
-    return runRequest(bucket, { ...write, key: encoded, timeoutMs }, options, writtenUnder(guard));
+    return runRequest(bucket, { ...write, key: encoded, timeoutMs }, options, writeStyle(guard));
   });
   return value;
 }
@@ -116,13 +116,16 @@ async function compareAndSet(
   value: unknown,
   options: WriteOptions = {},
 ): Promise<boolean> {
-  const of = 'kv.compareAndSet';
+  const operation = 'kv.compareAndSet';
   // A stored value is never undefined, so the comparison could never succeed. A missing key is null.
-  if (expected === undefined) throw new StoreError('invalid_value', 'not-applied', `${of}: expected is undefined`);
+  if (expected === undefined)
+    throw new StoreError('invalid_value', 'not-applied', `${operation}: expected is undefined`);
   // Copy both values, because the caller may mutate them while the operation is in flight.
-  const [before, after] = [expected, value].map((one) => one && decodeValue(accepted(of, encodeValue(one))));
-  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new Anew(after) : AS_IT_IS);
-  const changed = await changeRegister(of, key, fn, options);
+  const [before, after] = [expected, value].map(
+    (one) => one && decodeValue(unwrapChecked(operation, encodeValue(one))),
+  );
+  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new ForcedWrite(after) : NO_WRITE);
+  const changed = await changeRegister(operation, key, fn, options);
   return changed.kind === 'write' || equalTerms(decodeValue(changed.value), before);
 }
 
@@ -136,8 +139,8 @@ async function compareAndSet(
 async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<boolean> {
   const { bucket, timeoutMs, guard } = holdingOptions('kv.delete', options);
   const write = { kind: 'write', value: null, lifetime: null, expected: 'any', guard } as const;
-  const request = { ...write, key: accepted('kv.delete', encodeKey(key)), timeoutMs };
-  return runRequest(bucket, request, options, writtenUnder(guard));
+  const request = { ...write, key: unwrapChecked('kv.delete', encodeKey(key)), timeoutMs };
+  return runRequest(bucket, request, options, writeStyle(guard));
 }
 
 /**
@@ -154,9 +157,9 @@ async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): 
 async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
   const read = writeOptions('kv.touch', options);
   const { bucket, guard } = read;
-  const encoded = accepted('kv.touch', encodeKey(key));
+  const encoded = unwrapChecked('kv.touch', encodeKey(key));
   return withLifetime(read, options, (given) =>
-    runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writtenUnder(guard)),
+    runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writeStyle(guard)),
   );
 }
 
@@ -173,7 +176,7 @@ async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean>
  * `no_quorum` or `timeout` if a majority of the voters cannot be reached.
  */
 function list<T = unknown>(options: ScanOptions = {}): AsyncGenerator<KvEntry<T>, void> {
-  const { bucket, limit } = accepted('kv.list', readScanOptions(options));
+  const { bucket, limit } = unwrapChecked('kv.list', readScanOptions(options));
   const { signal } = options;
   // The scan has no limit, because keys that are deleted before they are read must not count.
   const keys = PaxosKV.scan({ ...options, limit: Infinity });
@@ -214,11 +217,11 @@ async function take(keys: AsyncIterator<unknown>, count: number): Promise<unknow
 }
 
 /** Converts the outcome of a write to whether it was applied. The value may have been overwritten since. */
-function writtenUnder(guard: Guard | null): Style<boolean> {
-  return plain((outcome: Done): boolean => {
+function writeStyle(guard: FencingRecord | null): ResultStyle<boolean> {
+  return plainStyle((outcome: Done): boolean => {
     const result = outcome.result as Written;
     if (result === 'write_once') throw writeOnce(false);
-    if (result === 'fenced') throw fenced(outcome.kind === 'ok' ? outcome.cell?.guard : undefined, guard);
+    if (result === 'fenced') throw fenced(outcome.kind === 'ok' ? outcome.cell?.fencing : undefined, guard);
     return result === 'written';
   });
 }

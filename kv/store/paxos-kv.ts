@@ -1,12 +1,12 @@
 /** `PaxosKV`: write-once keys with tagged results, and key listings. */
-import { presentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { currentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { isAtom, type Atom, type Pid } from '../../runtime/index.ts';
-import { streamKeys, type Asker } from '../bucket/collect-keys.ts';
+import { streamKeys, type ListingCaller } from '../bucket/collect-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';
-import { fenced, lossOf } from '../bucket/operations/holding.ts';
-import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { fenced, lockLostError } from '../bucket/operations/holding.ts';
+import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
   DEFAULT_BUCKET,
   readGetOptions,
@@ -22,15 +22,15 @@ import {
 } from '../bucket/operations/kv-options.ts';
 import { withLifetime } from '../bucket/operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../bucket/operations/results.ts';
-import type { Done, Found, GetResult, KeysResult, PutResult, Style } from '../bucket/operations/results.ts';
-import { asOperation, inStyle, refuseUnanswered, runRequest } from '../bucket/operations/run-request.ts';
+import type { Done, Found, GetResult, KeysResult, PutResult, ResultStyle } from '../bucket/operations/results.ts';
+import { traceOperation, withErrorStyle, refuseUnanswered, runRequest } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../common/scheduler.ts';
-import { isOfVersions } from './versions.ts';
+import { isVersionsKey } from './versions.ts';
 import { within } from '../common/waiting.ts';
 import { waitForBucket } from '../bucket/operations/wait-for-bucket.ts';
 import { watch } from './watch/watch.ts';
 import type { Outcome } from '../paxos/decide.ts';
-import type { Cell, Guard, Key } from '../paxos/messages.ts';
+import type { Cell, FencingRecord, Key } from '../paxos/messages.ts';
 
 const NO_OPTIONS: CommonOptions = {};
 
@@ -38,13 +38,13 @@ async function putWith<T>(key: Key, value: string, options: PutOptions): Promise
   const read = readPutOptions(options);
   if (!read.ok) return read;
   const { bucket, guard } = read.value;
-  const loss = lossOf(options.holding);
+  const loss = lockLostError(options.holding);
   if (loss !== null) return toFailed(loss, false);
-  const style = putStyle(guard) as Style<PutResult<T>>;
+  const style = putStyle(guard) as ResultStyle<PutResult<T>>;
   const put = withLifetime(read.value, options, (given) =>
     runRequest(bucket, { kind: 'put', key, value, guard, ...given }, options, style),
   );
-  return inStyle(put, style, options);
+  return withErrorStyle(put, style, options);
 }
 
 /**
@@ -84,7 +84,7 @@ function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIO
     guard: null,
     timeoutMs: TIMEOUT_MS_DEFAULT,
   };
-  return runRequest(DEFAULT_BUCKET, request, options, UNGUARDED as Style<PutResult<T>>);
+  return runRequest(DEFAULT_BUCKET, request, options, UNFENCED_PUT_STYLE as ResultStyle<PutResult<T>>);
 }
 
 /**
@@ -154,8 +154,8 @@ async function keys(given: KeysOptions | string | Atom = {}): Promise<unknown[] 
   const options: KeysOptions = typeof given === 'string' || isAtom(given) ? { bucket: given } : given;
   const read = readKeysOptions(options);
   if (!read.ok && isStrict(options)) return read;
-  const { bucket, timeoutMs } = accepted('keys', read);
-  const listed = asOperation(bucket, 'keys', options.prefix ?? '', () => listKeys(bucket, timeoutMs, options));
+  const { bucket, timeoutMs } = unwrapChecked('keys', read);
+  const listed = traceOperation(bucket, 'keys', options.prefix ?? '', () => listKeys(bucket, timeoutMs, options));
   return isStrict(options) ? listed.then((value) => ({ ok: true, value }), asFailed) : listed;
 }
 
@@ -177,22 +177,26 @@ async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions)
 async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   if (options.signal?.aborted === true) throw aborted('not-applied');
-  const over = new AbortController();
+  const cancellation = new AbortController();
   // If the default timeout expires before the first page without any queueing, the cause is a missing quorum.
   let isSlow = options.timeoutMs !== undefined;
-  const parts = partsOf(at, options, { signal: over.signal, stallsMsMax: Infinity, onWait: () => (isSlow = true) });
+  const pages = pagesOf(at, options, {
+    signal: cancellation.signal,
+    stallsMsMax: Infinity,
+    onWait: () => (isSlow = true),
+  });
   const all: unknown[] = [];
   try {
     for (; ; isSlow = true) {
       const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
-      const next = await within(parts.next(), at.env, leftMs, options.signal);
+      const next = await within(pages.next(), at.env, leftMs, options.signal);
       if (next === null) return isSlow ? 'late' : null;
       if (next.done === true) return all;
       if (next.value === null) return null;
       for (const key of next.value) all.push(key);
     }
   } finally {
-    over.abort();
+    cancellation.abort();
   }
 }
 
@@ -211,30 +215,34 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
  * `timeout` if a thread of this node is blocked for 30 s, and `no_bucket`, `no_node` or `aborted`.
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
-  const { bucket } = accepted('scan', readScanOptions(options));
+  const { bucket } = unwrapChecked('scan', readScanOptions(options));
   return scanFrom(runningScheduler(), bucket, { ...options });
 }
 
 async function* scanFrom(at: Scheduler | null, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
   if (at === null) return refuseNoNode();
-  for (const parts = partsOf(at, options, { signal: options.signal }); ;) {
-    const next = await within(parts.next(), at.env, Infinity, options.signal);
+  for (const pages = pagesOf(at, options, { signal: options.signal }); ;) {
+    const next = await within(pages.next(), at.env, Infinity, options.signal);
     if (next?.done === true) return;
-    const part = next?.value ?? null;
-    if (part === null) return refuseUnanswered(at, bucket);
-    for (const key of part) {
+    const page = next?.value ?? null;
+    if (page === null) return refuseUnanswered(at, bucket);
+    for (const key of page) {
       if (options.signal?.aborted === true) throw aborted('not-applied');
       yield key;
     }
   }
 }
 
-async function* partsOf(at: Scheduler, options: ScanOptions, asker: Asker): AsyncGenerator<readonly unknown[] | null> {
-  const { bucket, selector, limit } = accepted('keys', readKeysOptions(options));
+async function* pagesOf(
+  at: Scheduler,
+  options: ScanOptions,
+  caller: ListingCaller,
+): AsyncGenerator<readonly unknown[] | null> {
+  const { bucket, selector, limit } = unwrapChecked('keys', readKeysOptions(options));
   let left = limit;
-  for await (const part of streamKeys(at, bucket, selector, asker)) {
-    if (part === null) return yield null;
-    const some = part.filter((key) => !isOfVersions(key)).slice(0, left);
+  for await (const page of streamKeys(at, bucket, selector, caller)) {
+    if (page === null) return yield null;
+    const some = page.filter((key) => !isVersionsKey(key)).slice(0, left);
     left -= some.length;
     yield some;
     if (left === 0) return;
@@ -253,7 +261,7 @@ function isStrict(options: unknown): boolean {
  * ```
  */
 function now(): number {
-  return presentEnv().systemTime();
+  return currentEnv().systemTime();
 }
 
 /**
@@ -288,18 +296,21 @@ function lookUp<T>(key: unknown, options: GetOptions<T>, pick: (cell: Cell) => F
     if (picked !== null) return picked;
     return 'default' in options ? found(options.default as T, null) : NOT_FOUND;
   };
-  return runRequest(bucket, { kind: 'get', key: encoded.value, timeoutMs }, options, { answer, refuse: toFailed });
+  return runRequest(bucket, { kind: 'get', key: encoded.value, timeoutMs }, options, {
+    onSuccess: answer,
+    onError: toFailed,
+  });
 }
 
-function putStyle(guard: Guard | null): Style<PutResult> {
+function putStyle(guard: FencingRecord | null): ResultStyle<PutResult> {
   return {
-    answer(outcome) {
+    onSuccess(outcome) {
       const cell = (outcome as Outcome & { kind: 'ok' }).cell as Cell;
       if (cell.once) return found(decodeValue(cell.value), cell);
-      return toFailed(cell.live ? writeOnce(true) : fenced(cell.guard, guard), false);
+      return toFailed(cell.live ? writeOnce(true) : fenced(cell.fencing, guard), false);
     },
-    refuse: toFailed,
+    onError: toFailed,
   };
 }
 
-const UNGUARDED = putStyle(null);
+const UNFENCED_PUT_STYLE = putStyle(null);

@@ -3,7 +3,7 @@
  * cache without confirmation by the cluster.
  */
 import type { Scheduler } from '../../runtime/internal.ts';
-import { isBucketHere } from '../bucket/client.ts';
+import { isBucketRunning } from '../bucket/client.ts';
 import { KeyMap } from '../key-map.ts';
 import type { Key } from '../paxos/messages.ts';
 
@@ -33,7 +33,7 @@ export class ThreadCache<V> {
     if (buckets === undefined) this.#byScheduler.set(at, (buckets = new Map()));
     let entries = buckets.get(bucket);
     if (entries !== undefined) return entries;
-    for (const other of buckets.keys()) if (!isBucketHere(at, other)) buckets.delete(other);
+    for (const other of buckets.keys()) if (!isBucketRunning(at, other)) buckets.delete(other);
     buckets.set(bucket, (entries = new KeyMap()));
     return entries;
   }

@@ -7,17 +7,17 @@
  * Invariant: a version is announced in the head before it is written, so no written version is higher than the highest
  * announced one. A writer that fails in between leaves a hole, which `latest` skips.
  */
-import { copyTerm, describeValue, nameAtom, presentEnv, runningScheduler } from '../../runtime/internal.ts';
+import { copyTerm, describeValue, nameAtom, currentEnv, runningScheduler } from '../../runtime/internal.ts';
 import { isTagged, tuple, type Atom } from '../../runtime/index.ts';
-import { CASPaxos, missedTurn } from './cas-paxos.ts';
+import { CASPaxos, missedTurnError } from './cas-paxos.ts';
 import { StoreError } from '../errors.ts';
-import { accepted, decodeValue, encodeKey, encodeValue } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import { registerOptions, TIMEOUT_MS_DEFAULT, type RegisterOptions } from '../bucket/operations/kv-options.ts';
 import { liveCell } from '../bucket/operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
-import { plain } from '../bucket/operations/results.ts';
+import { plainStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
-import { presentScheduler, refuseNoNode } from '../common/scheduler.ts';
+import { currentScheduler, refuseNoNode } from '../common/scheduler.ts';
 import { isCount, listOf, object, optional, type Shape } from '../common/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
 import { KeyTurn } from '../common/key-queue.ts';
@@ -53,13 +53,13 @@ const NONE = -1;
  * its thread's next announcement.
  */
 const OPEN_MAX = 8;
-const NOTHING: Head = { done: NONE, open: [] };
+const EMPTY_HEAD: Head = { done: NONE, open: [] };
 const isHead: Shape = object({
   done: (done) => done === NONE || isCount(done),
   open: listOf(isCount),
   life: optional(isCount),
 });
-const NO_NEXT = 'Versions.append: the key has reached the highest possible version number';
+const VERSIONS_EXHAUSTED = 'Versions.append: the key has reached the highest possible version number';
 
 /** The highest version of a key that this thread knows to be written. */
 const known: ThreadCache<Written> = new ThreadCache(1000);
@@ -85,9 +85,9 @@ async function set<T>(key: unknown, ver: number, value: T, options: RegisterOpti
 }
 
 /** @throws `invalid_value` */
-function encodedOf(of: string, value: unknown): string {
-  if (value !== null && value !== undefined) return accepted(of, encodeValue(value));
-  const text = `${of}: the value must not be ${String(value)}, which stands for a version that is not set`;
+function encodedOf(operation: string, value: unknown): string {
+  if (value !== null && value !== undefined) return unwrapChecked(operation, encodeValue(value));
+  const text = `${operation}: the value must not be ${String(value)}, which stands for a version that is not set`;
   throw new StoreError('invalid_value', 'not-applied', text, { details: { path: 'value' } });
 }
 
@@ -141,7 +141,7 @@ async function latest<T = unknown>(key: unknown, options: RegisterOptions = {}):
 }
 
 /** Whether the key is one of the internal keys of `Versions`. */
-export function isOfVersions(key: unknown): boolean {
+export function isVersionsKey(key: unknown): boolean {
   return isTagged(key, VERSION, 3) || isTagged(key, VERSIONS, 2);
 }
 
@@ -162,13 +162,13 @@ interface Put {
   readonly isOwn: boolean;
 }
 
-const asPut = plain((outcome): Put => ({
+const asPut = plainStyle((outcome): Put => ({
   value: outcome.kind === 'ok' ? decodeValue(outcome.cell?.value) : null,
   isOwn: outcome.result === true,
 }));
 
 /** Accesses the versions of one key, within the deadline of one operation. */
-class VersionsOf {
+class KeyVersions {
   readonly #key: unknown;
   readonly #encoded: string;
   readonly #bucket: string;
@@ -180,15 +180,15 @@ class VersionsOf {
     this.#encoded = encoded;
     this.#bucket = bucket;
     this.#options = options;
-    this.#deadline = presentEnv().now() + timeoutMs;
+    this.#deadline = currentEnv().now() + timeoutMs;
   }
 
   get #leftMs(): number {
-    return Math.max(0, this.#deadline - presentEnv().now());
+    return Math.max(0, this.#deadline - currentEnv().now());
   }
 
   get known(): Written | undefined {
-    return known.get(presentScheduler(), this.#bucket, this.#encoded);
+    return known.get(currentScheduler(), this.#bucket, this.#encoded);
   }
 
   /**
@@ -203,9 +203,9 @@ class VersionsOf {
     const at = runningScheduler() ?? (await refuseNoNode());
     const turn = new KeyTurn(at, this.#bucket, this.#keyOf(NONE));
     if (!turn.take() && !(await turn.wait(this.#leftMs, this.#options.signal)))
-      throw missedTurn(this.#bucket, this.#options);
+      throw missedTurnError(this.#bucket, this.#options);
     at.env.yieldTurn(() => turn.pass());
-    const first = { ...NOTHING, life: Math.floor(at.env.random() * 2 ** 48) };
+    const first = { ...EMPTY_HEAD, life: Math.floor(at.env.random() * 2 ** 48) };
     return this.#changeHead((head) => announced(withDone(head ?? first, this.known), ver)).finally(() => turn.pass());
   }
 
@@ -217,9 +217,9 @@ class VersionsOf {
     if (runningScheduler() === null) return;
     const last = this.known;
     if (last === undefined || last.life !== head.life || ver > last.ver || last.ver > topOf(head))
-      known.set(presentScheduler(), this.#bucket, this.#encoded, { ver, life: head.life });
+      known.set(currentScheduler(), this.#bucket, this.#encoded, { ver, life: head.life });
     if (head.open.length <= OPEN_MAX) return;
-    await this.#changeHead((present) => withDone(present ?? NOTHING, this.known), {
+    await this.#changeHead((present) => withDone(present ?? EMPTY_HEAD, this.known), {
       ...this.#options,
       noQuorum: 'fail',
       timeoutMs: Math.min(TIMEOUT_MS_DEFAULT, this.#leftMs),
@@ -257,11 +257,11 @@ class VersionsOf {
   }
 
   get #headKey(): Key {
-    return accepted('Versions', encodeKey(tuple(VERSIONS, this.#key)));
+    return unwrapChecked('Versions', encodeKey(tuple(VERSIONS, this.#key)));
   }
 
   #keyOf(ver: number): Key {
-    return accepted('Versions', encodeKey(tuple(VERSION, this.#key, ver)));
+    return unwrapChecked('Versions', encodeKey(tuple(VERSION, this.#key, ver)));
   }
 
   async #read<T>(key: Key): Promise<{ readonly value: T } | null> {
@@ -278,18 +278,18 @@ class VersionsOf {
     return CASPaxos.changeQuery<Head, Head>(
       key,
       (head) => change(this.#asHead(head)),
-      (head) => head ?? NOTHING,
+      (head) => head ?? EMPTY_HEAD,
       options,
     );
   }
 }
 
-function versionsOf(of: string, key: unknown, ver: number, options: RegisterOptions): VersionsOf {
-  const { bucket, timeoutMs } = registerOptions(of, options);
-  const encoded = accepted(of, encodeKey(key));
+function versionsOf(operation: string, key: unknown, ver: number, options: RegisterOptions): KeyVersions {
+  const { bucket, timeoutMs } = registerOptions(operation, options);
+  const encoded = unwrapChecked(operation, encodeKey(key));
   if (!Number.isSafeInteger(ver) || ver < 0)
-    throw new StoreError('invalid_value', 'not-applied', `${of}: ver must be a non-negative integer`);
-  return new VersionsOf(copyTerm(key), encoded, bucket, timeoutMs, options);
+    throw new StoreError('invalid_value', 'not-applied', `${operation}: ver must be a non-negative integer`);
+  return new KeyVersions(copyTerm(key), encoded, bucket, timeoutMs, options);
 }
 
 function topOf({ done, open }: Head): number {
@@ -307,7 +307,7 @@ function withDone(head: Head, written: Written | undefined): Head {
 
 function announced(head: Head, given: number | null): Head {
   const ver = given ?? Math.max(topOf(head), 0) + 1;
-  if (!Number.isSafeInteger(ver)) throw new StoreError('invalid_value', 'not-applied', NO_NEXT);
+  if (!Number.isSafeInteger(ver)) throw new StoreError('invalid_value', 'not-applied', VERSIONS_EXHAUSTED);
   if (ver <= head.done || head.open.includes(ver)) return head;
   return { ...head, open: [...head.open, ver].sort((a, b) => a - b) };
 }

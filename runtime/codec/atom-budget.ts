@@ -10,7 +10,7 @@ import { atom, isKnownAtom, type AtomValue } from '../term/atom.ts';
  */
 export const CONNECTION_ATOMS_MAX = 250_000;
 
-const finished = new FinalizationRegistry<AtomBudget>((budget) => {
+const finalizer = new FinalizationRegistry<AtomBudget>((budget) => {
   budget.held--;
 });
 
@@ -29,7 +29,7 @@ export class AtomBudget {
     if (this.held >= this.atomsMax) return null;
     const value = atom(name);
     this.held++;
-    finished.register(value, this);
+    finalizer.register(value, this);
     return { value };
   }
 }

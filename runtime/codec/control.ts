@@ -249,7 +249,7 @@ function readMessage(reader: TermReader, op: number, size: number): PendingSigna
 }
 
 /** Completes a signal from another node by decoding its payload, if it has one, from `reader`. */
-export function readForeign(pending: PendingSignal, reader: TermReader): Signal {
+export function readRemoteSignal(pending: PendingSignal, reader: TermReader): Signal {
   if (pending.payload === null) return pending.signal;
   reader.memoryLeft = pending.memoryLeft ?? reader.memoryLeft;
   return completeSignal(pending, reader.term());
@@ -289,22 +289,22 @@ class ControlFields {
       case Op.SEND_SENDER:
       case Op.SEND_SENDER_TT:
         this.#size(3, Op.SEND_SENDER_TT);
-        return this.#followed({ kind: 'send', from: this.#pid(1), to: this.#pid(2), message }, 3);
+        return this.#withContext({ kind: 'send', from: this.#pid(1), to: this.#pid(2), message }, 3);
       case Op.REG_SEND:
       case Op.REG_SEND_TT:
         this.#size(4, Op.REG_SEND_TT);
-        return this.#followed({ kind: 'sendName', from: this.#pid(1), name: this.#name(3), message }, 4);
+        return this.#withContext({ kind: 'sendName', from: this.#pid(1), name: this.#name(3), message }, 4);
       case Op.ALIAS_SEND:
       case Op.ALIAS_SEND_TT:
         this.#size(3, Op.ALIAS_SEND_TT);
-        return this.#followed({ kind: 'sendAlias', from: this.#pid(1), alias: this.#ref(2), message }, 3);
+        return this.#withContext({ kind: 'sendAlias', from: this.#pid(1), alias: this.#ref(2), message }, 3);
       default:
         return null;
     }
   }
 
   /** Adds the trace context at `index`, if there is one. A tuple there is an OTP trace token, which is dropped. */
-  #followed(signal: MessageSignal, index: number): PendingSignal {
+  #withContext(signal: MessageSignal, index: number): PendingSignal {
     const context = this.#fields[index];
     const isOurs = context !== undefined && !(context instanceof Tuple);
     return { signal: isOurs ? { ...signal, context } : signal, payload: 'message' };

@@ -16,7 +16,7 @@ import * as Tag from './tags.ts';
 export const FRAGMENT_FIRST = 69;
 export const FRAGMENT_NEXT = 70;
 /** The fragment size that OTP uses. */
-export const PART_BYTES: number = 64 * 1024;
+export const FRAGMENT_BYTES: number = 64 * 1024;
 
 const FIRST_HEADER_BYTES = 19;
 const NEXT_HEADER_BYTES = 18;
@@ -33,9 +33,9 @@ export function splitFragments(
   control: Uint8Array,
   payload: Uint8Array,
   sequence: bigint,
-  partBytes: number = PART_BYTES,
+  fragmentBytes: number = FRAGMENT_BYTES,
 ): Fragment[] {
-  const count = Math.max(1, Math.ceil(payload.length / partBytes));
+  const count = Math.max(1, Math.ceil(payload.length / fragmentBytes));
   const fragments: Fragment[] = [];
   for (let i = 0; i < count; i++) {
     const head = fragmentHead(i === 0 ? FRAGMENT_FIRST : FRAGMENT_NEXT, sequence, count - i);
@@ -43,7 +43,7 @@ export function splitFragments(
       head.u8(0);
       head.bytes(control);
     }
-    fragments.push({ head: head.take(), part: payload.subarray(i * partBytes, (i + 1) * partBytes) });
+    fragments.push({ head: head.take(), part: payload.subarray(i * fragmentBytes, (i + 1) * fragmentBytes) });
   }
   return fragments;
 }

@@ -262,14 +262,14 @@ function readPairs(reader: ByteReader, size: number, left: number, asMap: boolea
   if (!asMap && tag === Tag.BINARY) return readObject(reader, size, left);
   if (!asMap && isAtomTag(tag)) return readStruct(reader, size, left);
   const entries = readEntries(reader, size, left, new MapBuilder(reader));
-  return asMap ? entries : plainIfAlike(entries);
+  return asMap ? entries : toObjectIfUniform(entries);
 }
 
 /**
  * Converts a Map to an object or struct if all its keys are strings or all are atoms. Tags alone cannot decide this: a
  * string that is not well-formed Unicode arrives as a tuple.
  */
-function plainIfAlike(entries: ReadonlyMap<unknown, unknown>): object {
+function toObjectIfUniform(entries: ReadonlyMap<unknown, unknown>): object {
   if (!needsMark(entries)) return entries;
   const [first] = entries.keys();
   const made = typeof first === 'string' ? {} : emptyStruct();
@@ -332,7 +332,7 @@ function readStruct(reader: ByteReader, size: number, left: number): object {
   for (let i = 0; i < size; i++) {
     const tag = reader.bytes[reader.position];
     const key = readKey(reader, left);
-    if (!isAtomTag(tag)) return plainIfAlike(continueAsMap(reader, size, left, made, order, key, tag));
+    if (!isAtomTag(tag)) return toObjectIfUniform(continueAsMap(reader, size, left, made, order, key, tag));
     const name = fieldName(key);
     if (Object.hasOwn(made, name)) reader.fail('a map has a duplicate key');
     order.push(key);
@@ -601,11 +601,11 @@ function readFun(reader: ByteReader, left: number): Fun {
   if (end > reader.end || (size < 29 && !reader.isOwnNode))
     reader.fail(`a fun declares an invalid size of ${size} bytes`);
   if (reader.isOwnNode) reader.position = end;
-  else if (reader.isInFun) lookThrough(reader, end, left > 0 ? left - 1 : reader.tooDeep());
+  else if (reader.isInFun) validateFun(reader, end, left > 0 ? left - 1 : reader.tooDeep());
   else {
     reader.isInFun = true;
     try {
-      lookThrough(reader, end, FUN_DEPTH_MAX);
+      validateFun(reader, end, FUN_DEPTH_MAX);
     } finally {
       reader.isInFun = false;
     }
@@ -614,7 +614,7 @@ function readFun(reader: ByteReader, left: number): Fun {
   return new Fun(new Uint8Array(reader.bytes.subarray(start, end)));
 }
 
-function lookThrough(reader: ByteReader, end: number, left: number): void {
+function validateFun(reader: ByteReader, end: number, left: number): void {
   reader.position += 1 + 16 + 4;
   const variables = reader.u32();
   readName(reader, true);
@@ -814,11 +814,11 @@ function readName(reader: ByteReader, isOfCode = false): Atom {
  * Strings of up to this many bytes are built in JavaScript, which is faster than a native call. V8 would store a longer
  * concatenation as a rope, which takes ten times the memory.
  */
-const BY_HAND_MAX = 12;
+const LOOP_BYTES_MAX = 12;
 /**
  * Binaries of up to this many bytes are decoded first, and validated only if the result has a replacement character.
  */
-const TRIED_MAX = 256;
+const DECODE_FIRST_MAX = 256;
 const REPLACEMENT = '\uFFFD';
 const KEY_BYTES_MAX = 32;
 /** The estimated memory overhead of a Uint8Array. */
@@ -852,11 +852,11 @@ function readKeyBinary(reader: ByteReader): string | Uint8Array {
 
 /** Decodes UTF-8, or returns null if the bytes are not valid UTF-8. A byte order mark is preserved. */
 function readUtf8(bytes: Uint8Array, start: number, length: number): string | null {
-  if (length <= BY_HAND_MAX) {
+  if (length <= LOOP_BYTES_MAX) {
     const text = readShortAscii(bytes, start, length);
     if (text !== null) return text;
   }
-  if (length <= TRIED_MAX) {
+  if (length <= DECODE_FIRST_MAX) {
     const text = Buffer.prototype.utf8Slice.call(bytes, start, start + length) as string;
     if (!text.includes(REPLACEMENT)) return text;
   }

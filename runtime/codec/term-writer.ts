@@ -375,7 +375,7 @@ function littleEndian(magnitude: bigint, zeros: number): Uint8Array {
 // different strings equal.
 
 /** Up to this many characters, a loop is faster than a native call. */
-const BY_HAND_MAX = 32;
+const LOOP_CHARACTERS_MAX = 32;
 /** Above this many characters, the encoded size is computed rather than estimated. */
 const GUESS_MAX = 0x10000;
 
@@ -385,7 +385,7 @@ const isWellFormed = (String.prototype as unknown as { isWellFormed: (this: stri
 
 function writeText(writer: ByteWriter, text: string): void {
   const { length } = text;
-  if (length > BY_HAND_MAX) return writeLongText(writer, text);
+  if (length > LOOP_CHARACTERS_MAX) return writeLongText(writer, text);
   writer.reserve(5 + length);
   const { buffer, position } = writer;
   let at = position + 5;
@@ -404,10 +404,10 @@ function writeText(writer: ByteWriter, text: string): void {
 
 function writeLongText(writer: ByteWriter, text: string): void {
   if (!isWellFormed.call(text)) return writeUtf16(writer, text);
-  const room = text.length > GUESS_MAX ? Buffer.byteLength(text, 'utf8') : text.length * 3;
-  writer.reserve(5 + room);
+  const capacity = text.length > GUESS_MAX ? Buffer.byteLength(text, 'utf8') : text.length * 3;
+  writer.reserve(5 + capacity);
   const start = writer.position;
-  const size = utf8Write.call(writer.buffer, text, start + 5, room);
+  const size = utf8Write.call(writer.buffer, text, start + 5, capacity);
   writer.buffer[start] = Tag.BINARY;
   writer.putU32(start + 1, size);
   writer.position = start + 5 + size;

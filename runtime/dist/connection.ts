@@ -7,11 +7,11 @@ import { takesAllForms } from '../codec/older-forms.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { DistributionOptions, PeerInfo } from './distribution-types.ts';
-import { isOurKind, silenceOf } from './handshake-messages.ts';
+import { isQuorateNode, silenceOf } from './handshake-messages.ts';
 import { Inbox } from './inbox.ts';
 import type { NodeSocket, SocketUser } from './node-socket.ts';
 import { OlderOutbox, Outbox, type OutboxOptions } from './outbox.ts';
-import { checkPeer, createPeerLife, type PeerLife, type PeerVerdict } from './peer.ts';
+import { checkPeer, createPeerLiveness, type PeerLiveness, type PeerVerdict } from './peer.ts';
 
 const FRAGMENTS = flagBit('FRAGMENTS');
 
@@ -27,7 +27,7 @@ export class Established implements SocketUser {
   readonly info: PeerInfo;
   readonly outbox: Outbox;
   readonly #inbox: Inbox;
-  readonly #life: PeerLife;
+  readonly #liveness: PeerLiveness;
   /** How long the peer may be silent before the connection is closed. */
   readonly silenceMs: number;
 
@@ -46,7 +46,7 @@ export class Established implements SocketUser {
       connection,
       env,
       fragments,
-      contexts: isOurKind(info),
+      contexts: isQuorateNode(info),
       highWaterBytes: limits.highWaterBytes,
       frameBytesMax: limits.frameBytesMax,
       backlogBytesMax: limits.backlogBytesMax,
@@ -66,7 +66,7 @@ export class Established implements SocketUser {
       (pending, payload) => options.onSignal(info, pending, payload),
     );
     this.silenceMs = silenceOf(info) ?? limits.netTicktimeMs;
-    this.#life = createPeerLife(this.silenceMs, env.now());
+    this.#liveness = createPeerLiveness(this.silenceMs, env.now());
   }
 
   onFrame(frame: Uint8Array): void {
@@ -92,7 +92,7 @@ export class Established implements SocketUser {
    * out.
    */
   check(nowMs: number, intervalMs: number): PeerVerdict {
-    const verdict = checkPeer(this.#life, nowMs, intervalMs, this.socket.receivedBytes, this.outbox.sentBytes);
+    const verdict = checkPeer(this.#liveness, nowMs, intervalMs, this.socket.receivedBytes, this.outbox.sentBytes);
     if (verdict === 'tick') this.outbox.tick();
     return verdict;
   }

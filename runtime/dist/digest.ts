@@ -38,7 +38,7 @@ export function boundDigest(cookie: string, role: 'dialler' | 'acceptor', exchan
   return new Uint8Array(mac.subarray(0, DIGEST_BYTES));
 }
 
-const OWN_HALF = 0x9a7e;
+const OWN_CHALLENGE_PREFIX = 0x9a7e;
 
 /**
  * Returns a challenge for a peer that uses OTP's digest. All such challenges start with the same 16 bits, and a dialing
@@ -46,14 +46,14 @@ const OWN_HALF = 0x9a7e;
  * to another. As a side effect, one in 65,536 attempts to dial an Erlang node fails.
  */
 export function asOwnChallenge(challenge: number): number {
-  return OWN_HALF * 2 ** 16 + (challenge % 2 ** 16);
+  return OWN_CHALLENGE_PREFIX * 2 ** 16 + (challenge % 2 ** 16);
 }
 
 /**
  * Whether OTP's digest for this challenge could log in to a quorate node. The digest covers the concatenation of cookie
  * and challenge, so this includes nodes whose cookie lacks the trailing digits of this cookie.
  */
-export function opensOurKind(cookie: string, challenge: number): boolean {
+export function opensQuorateNode(cookie: string, challenge: number): boolean {
   const last = Number(`${cookie}${challenge}`.slice(-String(asOwnChallenge(0)).length));
   return last === asOwnChallenge(last);
 }

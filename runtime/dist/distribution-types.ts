@@ -90,7 +90,7 @@ export interface Distribution {
   /** Like `send`, for a control tuple and payload that are already encoded, without version bytes. */
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
   /** Writes the signals buffered for a node to its socket now, rather than at the end of the event loop turn. */
-  hurry(node: Atom): void;
+  flush(node: Atom): void;
   /** Whether the queue for a node is over the high-water mark. */
   isBusy(node: Atom): boolean;
   /** Resolves when sending may continue, or when there is no connection to wait for. */

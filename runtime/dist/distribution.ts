@@ -7,7 +7,7 @@
  * - Signals queued for an unreachable node are dropped, and `onUnreachable` is called once.
  * - Effects of the node set never nest: an action requested by a callback runs after the effects already queued.
  */
-import { createAdmission, isReserved, noteCookie, noteProved, type Admission } from '../admission.ts';
+import { createAdmission, isReserved, setPeerCookie, recordAuthenticated, type Admission } from '../admission.ts';
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { flagBit, missingMandatory, ourFlags } from '../codec/flags.ts';
 import type { Env, TimerHandle } from '../env.ts';
@@ -24,11 +24,11 @@ import {
   type Listener,
   type Transport,
 } from '../transport/transport.ts';
-import { listenAfterFormer } from './address-reuse.ts';
+import { listenWhenFree } from './address-reuse.ts';
 import { ByteFields } from './byte-fields.ts';
 import { Established, type EstablishedLimits } from './connection.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
-import { helloOf, isOurKind } from './handshake-messages.ts';
+import { helloOf, isQuorateNode } from './handshake-messages.ts';
 import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { findAddress, type Registration } from './node-directory.ts';
 import { assertNodeName } from './node-name.ts';
@@ -47,7 +47,7 @@ import { Route } from './route.ts';
 
 const PUBLISHED = flagBit('PUBLISHED');
 const MIB = 1_048_576;
-const STOP_PATIENCE_MS = 2_500;
+const STOP_TIMEOUT_MS = 2_500;
 
 /**
  * Starts listening, and then registers the node's name.
@@ -65,7 +65,7 @@ export async function startDistribution(options: DistributionOptions): Promise<D
     connection.destroy();
     return NO_EVENTS;
   };
-  const listener = await listenAfterFormer(options.env, () => transport.listen(options.listen, accept));
+  const listener = await listenWhenFree(options.env, () => transport.listen(options.listen, accept));
   try {
     const registration = await options.directory.register(options.name.name, listener.port, options.hidden ?? true);
     started.shell = new DistributionShell(options, transport, listener, registration);
@@ -96,14 +96,14 @@ class DistributionShell implements Distribution, SocketOwner {
   readonly #open = new Set<NodeSocket>();
   /** Accepted sockets that have not authenticated yet, oldest first. */
   readonly #handshakes = new Set<NodeSocket>();
-  readonly #unanswered = new Unanswered();
-  readonly #twins = new Twins();
+  readonly #abandoned = new AbandonedHandshakes();
+  readonly #duplicateNames = new DuplicateNames();
   readonly #routes = new Map<Atom, Route>();
   readonly #effects: NodeSetEffect[] = [];
   #performing = false;
   #stopped = false;
   #onAllGone: (() => void) | null = null;
-  readonly #rounds: Rounds;
+  readonly #livenessTimer: LivenessTimer;
 
   constructor(options: DistributionOptions, transport: Transport, listener: Listener, registration: Registration) {
     const { env, name } = options;
@@ -134,8 +134,8 @@ class DistributionShell implements Distribution, SocketOwner {
       isReserved: (peer, side) => isReserved(this.#admission, peer, side),
       missingFlags: (flags) => missingMandatory(flags),
     };
-    this.#rounds = new Rounds(env, this.#look);
-    this.#rounds.within(Math.min(netTicktimeMs, silenceMs));
+    this.#livenessTimer = new LivenessTimer(env, this.#checkPeers);
+    this.#livenessTimer.within(Math.min(netTicktimeMs, silenceMs));
   }
 
   send(node: Atom, signal: Signal): boolean {
@@ -143,8 +143,8 @@ class DistributionShell implements Distribution, SocketOwner {
     if (established !== undefined && established !== null) return established.outbox.send(signal);
     if (this.#stopped) return true;
     const route = this.#routeTo(node);
-    route.keep(signal);
-    return this.#kept(route);
+    route.enqueue(signal);
+    return this.#afterEnqueue(route);
   }
 
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean {
@@ -152,11 +152,11 @@ class DistributionShell implements Distribution, SocketOwner {
     if (established !== undefined && established !== null) return established.sendEncoded(control, payload);
     if (this.#stopped) return true;
     const route = this.#routeTo(node);
-    route.keepEncoded(control, payload);
-    return this.#kept(route);
+    route.enqueueEncoded(control, payload);
+    return this.#afterEnqueue(route);
   }
 
-  hurry(node: Atom): void {
+  flush(node: Atom): void {
     this.#routes.get(node)?.established?.outbox.flush();
   }
 
@@ -190,13 +190,13 @@ class DistributionShell implements Distribution, SocketOwner {
   }
 
   setCookie(node: Atom, cookie: string | null): void {
-    noteCookie(this.#admission, node.name, cookie);
+    setPeerCookie(this.#admission, node.name, cookie);
   }
 
   reserve(names: readonly Atom[]): void {
     this.#admission.declared = new Set(names.map(({ name }) => name));
     for (const { node, hello } of this.peers())
-      if (names.includes(node) && !isOurKind({ hello }))
+      if (names.includes(node) && !isQuorateNode({ hello }))
         this.#step({ kind: 'disconnect', node: node.name, reason: 'reserved_name' });
   }
 
@@ -215,7 +215,7 @@ class DistributionShell implements Distribution, SocketOwner {
   async stop(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.#rounds.stop();
+    this.#livenessTimer.stop();
     this.#registration.close();
     const closed = this.#listener.close();
     for (const node of this.#nodeSet.nodes.keys()) this.#step({ kind: 'disconnect', node, reason: 'stopped' });
@@ -258,7 +258,7 @@ class DistributionShell implements Distribution, SocketOwner {
 
   onProved(socket: NodeSocket, peer: HandshakePeer): void {
     this.#handshakes.delete(socket);
-    noteProved(this.#admission, peer.name, isOurKind(peer));
+    recordAuthenticated(this.#admission, peer.name, isQuorateNode(peer));
     const info: PeerInfo = {
       node: nameAtom(peer.name),
       creation: peer.creation,
@@ -270,17 +270,17 @@ class DistributionShell implements Distribution, SocketOwner {
     };
     const established = new Established(socket, socket.connection as Connection, info, this.#options, this.#limits);
     socket.user = established;
-    const twins = this.#twins.onProved(established, this.#routes.get(info.node)?.established ?? null);
-    if (twins !== null) this.#options.onError?.(twins);
-    this.#rounds.within(established.silenceMs);
+    const duplicate = this.#duplicateNames.onProved(established, this.#routes.get(info.node)?.established ?? null);
+    if (duplicate !== null) this.#options.onError?.(duplicate);
+    this.#livenessTimer.within(established.silenceMs);
     this.#step({ kind: 'proved', node: peer.name, socket: socket.id });
   }
 
   onEnded(socket: NodeSocket, reason: string, error: QuorateError | null): void {
     this.#sockets.delete(socket.id);
     this.#handshakes.delete(socket);
-    const told = error ?? this.#unanswered.onEnded(socket, reason, this.env.now());
-    if (told !== null) this.#options.onError?.(told);
+    const reported = error ?? this.#abandoned.onEnded(socket, reason, this.env.now());
+    if (reported !== null) this.#options.onError?.(reported);
     if (socket.node !== null) this.#step({ kind: 'ended', node: socket.node, socket: socket.id, reason });
   }
 
@@ -295,7 +295,7 @@ class DistributionShell implements Distribution, SocketOwner {
     return route;
   }
 
-  #kept(route: Route): boolean {
+  #afterEnqueue(route: Route): boolean {
     this.#step({ kind: 'wanted', node: route.node.name });
     if (route.waitingBytes > this.#limits.backlogBytesMax) {
       this.#step({ kind: 'disconnect', node: route.node.name, reason: 'overload' });
@@ -365,7 +365,7 @@ class DistributionShell implements Distribution, SocketOwner {
 
   #unreachable(node: string, reason: string): void {
     const name = nameAtom(node);
-    this.#routes.get(name)?.giveUp();
+    this.#routes.get(name)?.abandon();
     this.#options.onUnreachable(name, reason);
     const route = this.#routes.get(name);
     if (route !== undefined) this.#forgetIdle(route);
@@ -393,7 +393,7 @@ class DistributionShell implements Distribution, SocketOwner {
     oldest?.close('too_many_handshakes');
   }
 
-  readonly #look = (nowMs: number, intervalMs: number): void => {
+  readonly #checkPeers = (nowMs: number, intervalMs: number): void => {
     for (const { established } of this.#routes.values()) {
       if (established?.check(nowMs, intervalMs) !== 'silent') continue;
       established.outbox.drop();
@@ -404,7 +404,7 @@ class DistributionShell implements Distribution, SocketOwner {
   #allGone(): Promise<void> {
     if (this.#open.size === 0) return Promise.resolve();
     return new Promise((resolve) => {
-      const timer = this.env.setTimer(STOP_PATIENCE_MS, resolve);
+      const timer = this.env.setTimer(STOP_TIMEOUT_MS, resolve);
       this.#onAllGone = () => {
         timer.cancel();
         resolve();
@@ -414,15 +414,15 @@ class DistributionShell implements Distribution, SocketOwner {
 }
 
 /** Checks all peers periodically, several times within the shortest silence timeout of any peer. */
-class Rounds {
+class LivenessTimer {
   readonly #env: Env;
-  readonly #look: (nowMs: number, intervalMs: number) => void;
+  readonly #checkPeers: (nowMs: number, intervalMs: number) => void;
   #intervalMs = Infinity;
   #timer: TimerHandle | null = null;
 
-  constructor(env: Env, look: (nowMs: number, intervalMs: number) => void) {
+  constructor(env: Env, checkPeers: (nowMs: number, intervalMs: number) => void) {
     this.#env = env;
-    this.#look = look;
+    this.#checkPeers = checkPeers;
   }
 
   /** Shortens the check interval, if necessary, to suit this silence timeout. */
@@ -443,7 +443,7 @@ class Rounds {
       this.#intervalMs,
       () => {
         this.#arm();
-        this.#look(this.#env.now(), this.#intervalMs);
+        this.#checkPeers(this.#env.now(), this.#intervalMs);
       },
       true,
     );
@@ -451,13 +451,13 @@ class Rounds {
 }
 
 const PERIOD_MS = 60_000;
-const USUAL_MAX = 200;
+const ABANDONED_MAX = 200;
 
 /**
  * Counts incoming handshakes that were abandoned before the cookie was proved. A single one is normal, for example
  * after simultaneous dials. Many suggest an attacker waiting for a challenge whose response it already knows.
  */
-class Unanswered {
+class AbandonedHandshakes {
   #sinceMs = -Infinity;
   #count = 0;
 
@@ -467,12 +467,12 @@ class Unanswered {
     // evicted.
     if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
     if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
-    if (++this.#count !== USUAL_MAX) return null;
-    return connectionError({ code: 'no_proof', count: USUAL_MAX }, connection?.remote ?? '?', node);
+    if (++this.#count !== ABANDONED_MAX) return null;
+    return connectionError({ code: 'no_proof', count: ABANDONED_MAX }, connection?.remote ?? '?', node);
   }
 }
 
-const OUSTED_MAX = 1000;
+const REPLACED_MAX = 1000;
 
 /** Creations 0 to 3 are avoided because they have a special meaning to old Erlang nodes. */
 function randomCreation(env: Env): number {
@@ -483,17 +483,17 @@ function randomCreation(env: Env): number {
  * Detects two live nodes with the same name. A restarted node replaces the connection of its previous incarnation. If
  * the replaced incarnation connects again, both are alive.
  */
-class Twins {
-  readonly #ousted: Set<string> = new Set();
+class DuplicateNames {
+  readonly #replaced: Set<string> = new Set();
 
   /** `current` is the existing connection for that name, if there is one. */
-  onProved(coming: Established, standing: Established | null): QuorateError | null {
-    if (standing === null || standing.info.creation === coming.info.creation) return null;
-    const node = coming.info.node.name;
-    if (this.#ousted.size >= OUSTED_MAX) this.#ousted.clear();
-    this.#ousted.add(`${node} ${standing.info.creation}`);
-    if (!this.#ousted.has(`${node} ${coming.info.creation}`)) return null;
+  onProved(incoming: Established, current: Established | null): QuorateError | null {
+    if (current === null || current.info.creation === incoming.info.creation) return null;
+    const node = incoming.info.node.name;
+    if (this.#replaced.size >= REPLACED_MAX) this.#replaced.clear();
+    this.#replaced.add(`${node} ${current.info.creation}`);
+    if (!this.#replaced.has(`${node} ${incoming.info.creation}`)) return null;
     const remoteOf = ({ socket }: Established): string => socket.connection?.remote ?? '?';
-    return connectionError({ code: 'name_twice', otherRemote: remoteOf(standing) }, remoteOf(coming), node);
+    return connectionError({ code: 'name_twice', otherRemote: remoteOf(current) }, remoteOf(incoming), node);
   }
 }

@@ -13,13 +13,13 @@ import {
 import type { EpmdName, EpmdRegistration, EpmdRequest } from './epmd-messages.ts';
 import { joinBytes } from './byte-fields.ts';
 import type { Address, Connection, Transport } from '../transport/transport.ts';
-import { setPatience, type Env } from '../env.ts';
+import { setResponseTimeout, type Env } from '../env.ts';
 
 export const EPMD_TIMEOUT_MS = 3_000;
 /** The connection is closed if a reply exceeds this size. */
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 
-export interface EpmdAsk {
+export interface EpmdClientOptions {
   readonly transport: Transport;
   readonly env: Env;
   /** The address of the EPMD. */
@@ -39,7 +39,12 @@ export type EpmdRegisterResult =
   EpmdRegistered | { readonly kind: 'taken' } | { readonly kind: 'unreachable'; readonly reason: string };
 
 /** Registers a name. Failures are returned rather than thrown, so that the caller can decide whether to retry. */
-export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: boolean): Promise<EpmdRegisterResult> {
+export function askRegister(
+  ask: EpmdClientOptions,
+  name: string,
+  port: number,
+  hidden: boolean,
+): Promise<EpmdRegisterResult> {
   const { promise, resolve } = defer<EpmdRegisterResult>();
   let answer: Uint8Array = new Uint8Array(0);
   let registered: EpmdRegistered | null = null;
@@ -69,7 +74,7 @@ export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: bo
     onDrain: () => undefined,
     onClose: unreachable,
   });
-  const timer = setPatience(ask.env, EPMD_TIMEOUT_MS, () => {
+  const timer = setResponseTimeout(ask.env, EPMD_TIMEOUT_MS, () => {
     connection.destroy();
     unreachable('timeout');
   });
@@ -77,28 +82,28 @@ export function askRegister(ask: EpmdAsk, name: string, port: number, hidden: bo
 }
 
 /** Looks up a name. Resolves to null if it is not registered. @throws `epmd_unreachable` */
-export async function askPort(ask: EpmdAsk, name: string): Promise<EpmdRegistration | null> {
+export async function askPort(ask: EpmdClientOptions, name: string): Promise<EpmdRegistration | null> {
   const parsed = parsePortAnswer(await askOnce(ask, { kind: 'port', name }));
   if (parsed === undefined) throw unreachableError(ask.address, 'bad_answer');
   return parsed;
 }
 
 /** Lists all registered names. @throws `epmd_unreachable` */
-export async function askNames(ask: EpmdAsk): Promise<readonly EpmdName[]> {
+export async function askNames(ask: EpmdClientOptions): Promise<readonly EpmdName[]> {
   return parseNamesAnswer(await askOnce(ask, { kind: 'names' }));
 }
 
 /** Whether the failure means that something listens on the port but does not reply properly. */
-export function isHeldUp(reason: string): boolean {
+export function isUnresponsive(reason: string): boolean {
   return ['timeout', 'reset', 'closed', 'bad_answer'].includes(reason);
 }
 
 export function unreachableError({ host, port }: Address, reason: string): QuorateError {
-  return runtimeError(isHeldUp(reason) ? 'epmd_unresponsive' : 'epmd_not_running', { host, port, reason });
+  return runtimeError(isUnresponsive(reason) ? 'epmd_unresponsive' : 'epmd_not_running', { host, port, reason });
 }
 
 /** Sends a request and returns all bytes received until EPMD closes the connection. @throws `epmd_unreachable` */
-export function askOnce(ask: EpmdAsk, request: EpmdRequest): Promise<Uint8Array> {
+export function askOnce(ask: EpmdClientOptions, request: EpmdRequest): Promise<Uint8Array> {
   const { promise, resolve, reject } = defer<Uint8Array>();
   const parts: Uint8Array[] = [];
   let size = 0;
@@ -120,7 +125,7 @@ export function askOnce(ask: EpmdAsk, request: EpmdRequest): Promise<Uint8Array>
       resolve(Buffer.concat(parts));
     },
   });
-  const timer = setPatience(ask.env, EPMD_TIMEOUT_MS, () => {
+  const timer = setResponseTimeout(ask.env, EPMD_TIMEOUT_MS, () => {
     fail('timeout');
     connection.destroy();
   });

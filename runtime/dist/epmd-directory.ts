@@ -9,10 +9,10 @@
 import { reportOnNode } from '../channels.ts';
 import { QuorateError, runtimeError } from '../errors.ts';
 import { askNames, askPort, askRegister, unreachableError } from './epmd-client.ts';
-import type { EpmdAsk, EpmdRegistered } from './epmd-client.ts';
+import type { EpmdClientOptions, EpmdRegistered } from './epmd-client.ts';
 import { EPMD_PORT } from './epmd-messages.ts';
 import { startEpmdServer } from './epmd-server.ts';
-import { outliveFormer } from './address-reuse.ts';
+import { retryWhileTaken } from './address-reuse.ts';
 import type { EpmdServer } from './epmd-server.ts';
 import { assertNodeName, parseNodeName } from './node-name.ts';
 import { UNKNOWN_NODE, type NodeDirectory, type Registration } from './node-directory.ts';
@@ -20,7 +20,7 @@ import type { Env, TimerHandle } from '../env.ts';
 import type { Transport } from '../transport/transport.ts';
 
 /** The retry interval for a lost registration. */
-const REGISTER_AGAIN_MS = 2_000;
+const REGISTER_RETRY_MS = 2_000;
 
 export interface EpmdDirectoryOptions {
   readonly transport: Transport;
@@ -52,14 +52,14 @@ export function epmdPortOf(environment: Readonly<Record<string, string | undefin
 
 export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirectory {
   const port = options.port ?? EPMD_PORT;
-  const local: EpmdAsk = { ...options, address: { host: options.host ?? '127.0.0.1', port } };
-  const askAt = (host: string): EpmdAsk => ({ ...local, address: { host, port } });
-  const keeper = new EpmdKeeper(local, options.serve ?? true);
+  const local: EpmdClientOptions = { ...options, address: { host: options.host ?? '127.0.0.1', port } };
+  const askAt = (host: string): EpmdClientOptions => ({ ...local, address: { host, port } });
+  const epmd = new LocalEpmd(local, options.serve ?? true);
   return {
     get serving() {
-      return keeper.serving;
+      return epmd.serving;
     },
-    register: (name, nodePort, hidden) => registerName(keeper, name, nodePort, hidden),
+    register: (name, nodePort, hidden) => registerName(epmd, name, nodePort, hidden),
     async lookup(node) {
       const parts = parseNodeName(node.name);
       if (parts === null) return UNKNOWN_NODE;
@@ -69,26 +69,26 @@ export function createEpmdDirectory(options: EpmdDirectoryOptions): EpmdDirector
       );
     },
     names: (host) => askNames(askAt(host)).catch(() => []),
-    close: () => keeper.close(),
+    close: () => epmd.close(),
   };
 }
 
-async function registerName(keeper: EpmdKeeper, name: string, port: number, hidden: boolean): Promise<Registration> {
+async function registerName(epmd: LocalEpmd, name: string, port: number, hidden: boolean): Promise<Registration> {
   const { short } = assertNodeName(name);
   // The previous incarnation of this node may still hold the name, or may have been running the EPMD.
-  const result = await outliveFormer(
-    keeper.env,
-    () => keeper.register(short, port, hidden),
-    ({ kind }) => kind === 'taken' || (kind === 'unreachable' && keeper.mayServe),
+  const result = await retryWhileTaken(
+    epmd.env,
+    () => epmd.register(short, port, hidden),
+    ({ kind }) => kind === 'taken' || (kind === 'unreachable' && epmd.mayServe),
   );
-  if (result.kind === 'registered') return keepRegistered(keeper, result, name, port, hidden);
-  if (result.kind === 'unreachable') throw unreachableError(keeper.address, result.reason);
-  throw refusedError(keeper, name, await keeper.isFree(short));
+  if (result.kind === 'registered') return keepRegistered(epmd, result, name, port, hidden);
+  if (result.kind === 'unreachable') throw unreachableError(epmd.address, result.reason);
+  throw refusedError(epmd, name, await epmd.isFree(short));
 }
 
 /** Keeps the name registered until `close`. */
 function keepRegistered(
-  keeper: EpmdKeeper,
+  epmd: LocalEpmd,
   first: EpmdRegistered,
   name: string,
   port: number,
@@ -98,21 +98,21 @@ function keepRegistered(
   let current: EpmdRegistered | null = first;
   let timer: TimerHandle | null = null;
   let closed = false;
-  const again = async (): Promise<void> => {
-    const result = await keeper.register(short, port, hidden);
+  const retry = async (): Promise<void> => {
+    const result = await epmd.register(short, port, hidden);
     if (result.kind === 'registered') {
       if (closed) return result.close();
       current = result;
       result.onLost = lost;
     } else if (!closed) {
-      timer = keeper.env.setTimer(REGISTER_AGAIN_MS, () => void again(), true);
-      if (result.kind === 'taken') reportRefused(keeper, name, await keeper.isFree(short));
+      timer = epmd.env.setTimer(REGISTER_RETRY_MS, () => void retry(), true);
+      if (result.kind === 'taken') reportRefused(epmd, name, await epmd.isFree(short));
     }
   };
   const lost = (): void => {
     current = null;
     // The jitter keeps the nodes of a machine from all starting an EPMD at the same moment.
-    timer = keeper.env.setTimer(keeper.env.random() * 100, () => void again(), true);
+    timer = epmd.env.setTimer(epmd.env.random() * 100, () => void retry(), true);
   };
   first.onLost = lost;
   return {
@@ -125,7 +125,7 @@ function keepRegistered(
   };
 }
 
-function reportRefused({ address }: EpmdKeeper, name: string, isFree: boolean): void {
+function reportRefused({ address }: LocalEpmd, name: string, isFree: boolean): void {
   reportOnNode(name, {
     code: isFree ? 'epmd_name_refused' : 'epmd_name_taken',
     epmd: `${address.host}:${address.port}`,
@@ -133,15 +133,15 @@ function reportRefused({ address }: EpmdKeeper, name: string, isFree: boolean): 
 }
 
 /** Registers with this machine's EPMD, and owns the embedded server if this node runs it. */
-class EpmdKeeper {
+class LocalEpmd {
   readonly env: Env;
-  readonly #ask: EpmdAsk;
+  readonly #ask: EpmdClientOptions;
   readonly mayServe: boolean;
   #server: EpmdServer | null = null;
   #starting: Promise<void> | null = null;
   #closed = false;
 
-  constructor(ask: EpmdAsk, serve: boolean) {
+  constructor(ask: EpmdClientOptions, serve: boolean) {
     this.#ask = ask;
     this.mayServe = serve;
     this.env = ask.env;
@@ -151,7 +151,7 @@ class EpmdKeeper {
     return this.#server !== null;
   }
 
-  get address(): EpmdAsk['address'] {
+  get address(): EpmdClientOptions['address'] {
     return this.#ask.address;
   }
 
@@ -186,8 +186,8 @@ class EpmdKeeper {
   }
 }
 
-function refusedError(keeper: EpmdKeeper, name: string, isFree: boolean): QuorateError {
-  const { host, port } = keeper.address;
+function refusedError(epmd: LocalEpmd, name: string, isFree: boolean): QuorateError {
+  const { host, port } = epmd.address;
   const details = { name, host, port };
   return isFree
     ? runtimeError('epmd_full', details)

@@ -10,7 +10,7 @@ import type { Address, Connection, ConnectionEvents, Listener, Transport } from 
 import type { Env } from '../env.ts';
 
 const REQUEST_TIMEOUT_MS = 5_000;
-const ASKING_MAX = 250;
+const PENDING_MAX = 250;
 
 export interface EpmdReply {
   readonly bytes: Uint8Array;
@@ -28,19 +28,19 @@ export async function listenForRequests(
   answer: EpmdAnswerer,
 ): Promise<Listener> {
   const open = new Set<Connection>();
-  const asking = new Set<Connection>();
+  const pending = new Set<Connection>();
   const listener = await transport.listen(address, (connection) => {
-    const [oldest] = asking;
-    if (oldest !== undefined && asking.size >= ASKING_MAX) {
-      asking.delete(oldest);
+    const [oldest] = pending;
+    if (oldest !== undefined && pending.size >= PENDING_MAX) {
+      pending.delete(oldest);
       oldest.destroy();
     }
     open.add(connection);
-    asking.add(connection);
+    pending.add(connection);
     return serve(env, connection, answer, {
-      onKept: () => asking.delete(connection),
+      onKept: () => pending.delete(connection),
       onEnd: () => {
-        asking.delete(connection);
+        pending.delete(connection);
         open.delete(connection);
       },
     });

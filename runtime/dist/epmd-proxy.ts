@@ -6,16 +6,16 @@
  */
 import type { TimerHandle } from '../env.ts';
 import { QuorateError } from '../errors.ts';
-import { addressOf, EVERYWHERE, type Listener } from '../transport/transport.ts';
-import { askOnce, type EpmdAsk } from './epmd-client.ts';
+import { addressOf, WILDCARD_HOSTS, type Listener } from '../transport/transport.ts';
+import { askOnce, type EpmdClientOptions } from './epmd-client.ts';
 import { listenForRequests } from './epmd-listener.ts';
 import { encodeRegisterAnswer } from './epmd-messages.ts';
 
 /** The retry interval for addresses that could not be bound. */
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 
-export class EpmdDoor {
-  readonly #ask: EpmdAsk;
+export class EpmdProxy {
+  readonly #ask: EpmdClientOptions;
   readonly #hosts: () => readonly string[];
   readonly #listeners = new Map<string, Listener>();
   #timer: TimerHandle | null = null;
@@ -23,7 +23,7 @@ export class EpmdDoor {
   #isClosed = false;
 
   /** @param hosts Returns the addresses to listen on. It is called repeatedly, because addresses can change. */
-  constructor(ask: EpmdAsk, hosts: () => readonly string[]) {
+  constructor(ask: EpmdClientOptions, hosts: () => readonly string[]) {
     this.#ask = ask;
     this.#hosts = hosts;
   }
@@ -45,14 +45,14 @@ export class EpmdDoor {
    * Whether an EPMD on the wildcard address is down. Its replacement can bind only if the port is free on all
    * addresses.
    */
-  async #isInTheWay(): Promise<boolean> {
-    if (!EVERYWHERE.includes(this.#ask.address.host)) return false;
+  async #wouldBlockTakeover(): Promise<boolean> {
+    if (!WILDCARD_HOSTS.includes(this.#ask.address.host)) return false;
     return (await askOnce(this.#ask, { kind: 'names' }).catch(() => null)) === null;
   }
 
   async #open(): Promise<void> {
     const { transport, env, address } = this.#ask;
-    for (const host of (await this.#isInTheWay()) ? [] : this.#hosts()) {
+    for (const host of (await this.#wouldBlockTakeover()) ? [] : this.#hosts()) {
       if (this.#listeners.has(host)) continue;
       try {
         const listener = await listenForRequests(transport, env, { host, port: address.port }, async (request) => ({
@@ -69,6 +69,6 @@ export class EpmdDoor {
         if (!(error instanceof QuorateError)) throw error;
       }
     }
-    if (!this.#isClosed) this.#timer = env.setTimer(AGAIN_MS, () => void this.open(), true);
+    if (!this.#isClosed) this.#timer = env.setTimer(RETRY_MS, () => void this.open(), true);
   }
 }

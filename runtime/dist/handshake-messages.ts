@@ -27,7 +27,7 @@ const TAG_ACK = 0x61;
 
 /** The start of the hello: a marker, and the version of the protocol between quorate nodes. */
 export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [2, 1]);
-const HELLO_WORD_BYTES = 7;
+const HELLO_MARKER_BYTES = 7;
 export const NONCE_BYTES = 32;
 const HELLO_BYTES = QUORATE_HELLO.length + 4 + NONCE_BYTES;
 const SILENCE_MS_MIN = 100;
@@ -42,7 +42,7 @@ export function helloOf(silenceMs: number): Uint8Array {
 export function silenceOf(claim: Pick<NodeClaim, 'hello'>): number | null {
   const fields = new ByteFields(claim.hello.subarray(QUORATE_HELLO.length));
   const silenceMs = fields.u32();
-  if (!isOurKind(claim) || !fields.ok) return null;
+  if (!isQuorateNode(claim) || !fields.ok) return null;
   return Math.max(SILENCE_MS_MIN, Math.min(silenceMs, SILENCE_MS_MAX));
 }
 
@@ -56,15 +56,16 @@ export interface NodeClaim {
 }
 
 /** Whether the peer claims to be a quorate node. */
-export function isOurKind({ hello }: Pick<NodeClaim, 'hello'>): boolean {
-  return QUORATE_HELLO.every((byte, i) => i >= HELLO_WORD_BYTES || hello[i] === byte);
+export function isQuorateNode({ hello }: Pick<NodeClaim, 'hello'>): boolean {
+  return QUORATE_HELLO.every((byte, i) => i >= HELLO_MARKER_BYTES || hello[i] === byte);
 }
 
 /** Whether the peer is a quorate node with another protocol version or no nonce. No digests are exchanged with it. */
 export function isOtherVersion(claim: Pick<NodeClaim, 'hello'>): boolean {
   const { hello } = claim;
   return (
-    isOurKind(claim) && (hello[HELLO_WORD_BYTES] !== QUORATE_HELLO[HELLO_WORD_BYTES] || hello.length < HELLO_BYTES)
+    isQuorateNode(claim) &&
+    (hello[HELLO_MARKER_BYTES] !== QUORATE_HELLO[HELLO_MARKER_BYTES] || hello.length < HELLO_BYTES)
   );
 }
 

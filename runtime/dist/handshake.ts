@@ -22,7 +22,7 @@
  * The bytes after `reply` or `ack` belong to a frame with a four-byte length, and may arrive in the same TCP segment.
  */
 import { flagBit } from '../codec/flags.ts';
-import { asOwnChallenge, boundDigest, challengeDigest, opensOurKind, type Exchange } from './digest.ts';
+import { asOwnChallenge, boundDigest, challengeDigest, opensQuorateNode, type Exchange } from './digest.ts';
 import {
   encodeAck,
   encodeChallenge,
@@ -30,7 +30,7 @@ import {
   encodeReply,
   encodeStatus,
   isOtherVersion,
-  isOurKind,
+  isQuorateNode,
   parseAck,
   parseChallenge,
   parseName,
@@ -114,7 +114,8 @@ export function stepDialler(
       if (!sameDigest(state.digest, digest)) {
         return failed({ code: 'bad_cookie', rejectedBy: 'us' });
       }
-      if (local.isReserved(dialled, 'isDialled') && !isOurKind(state.peer)) return failed({ code: 'reserved_name' });
+      if (local.isReserved(dialled, 'isDialled') && !isQuorateNode(state.peer))
+        return failed({ code: 'reserved_name' });
       return { state: DONE, effects: [{ kind: 'proved', peer: state.peer }] };
     }
     case 'done':
@@ -198,8 +199,8 @@ function takeChallenge(
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed({ code: 'missing_flags', flags: missing });
   if (isOtherVersion(claim)) return failed({ code: 'other_version' });
-  if (local.isReserved(dialled, 'isDialled') && !isOurKind(claim)) return failed({ code: 'reserved_name' });
-  if (!isOurKind(claim) && opensOurKind(local.cookieOf(dialled), claim.challenge))
+  if (local.isReserved(dialled, 'isDialled') && !isQuorateNode(claim)) return failed({ code: 'reserved_name' });
+  if (!isQuorateNode(claim) && opensQuorateNode(local.cookieOf(dialled), claim.challenge))
     return failed({ code: 'reflected_challenge' });
   const digests = digestsOf(local, claim, {
     dialler: local.name,
@@ -225,7 +226,7 @@ function takeName(body: Uint8Array, local: HandshakeLocal): HandshakeStep<Accept
   const missing = local.missingFlags(claim.flags);
   if (missing.length > 0) return failed({ code: 'missing_flags', flags: missing }, refuse);
   if (isOtherVersion(claim)) return failed({ code: 'other_version' }, refuse);
-  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return failed({ code: 'reserved_name' }, refuse);
+  if (local.isReserved(claim.name, 'dials') && !isQuorateNode(claim)) return failed({ code: 'reserved_name' }, refuse);
   return { state: { phase: 'verdict', claim }, effects: [{ kind: 'claimed', claim }] };
 }
 
@@ -235,7 +236,7 @@ function takeReply(
   local: HandshakeLocal,
   challenge: number,
 ): HandshakeStep<AcceptorState> {
-  if (local.isReserved(claim.name, 'dials') && !isOurKind(claim)) return failed({ code: 'reserved_name' });
+  if (local.isReserved(claim.name, 'dials') && !isQuorateNode(claim)) return failed({ code: 'reserved_name' });
   const reply = parseReply(body);
   if (reply === null) return failed({ code: 'bad_handshake', expected: 'proof' });
   const digests = digestsOf(local, claim, {
@@ -269,7 +270,7 @@ function sendChallenge(
 }
 
 function challengeFor(peer: NodeClaim, challenge: number): number {
-  return isOurKind(peer) ? challenge : asOwnChallenge(challenge);
+  return isQuorateNode(peer) ? challenge : asOwnChallenge(challenge);
 }
 
 /** Returns the digest that each side must send. */
@@ -279,7 +280,7 @@ function digestsOf(
   exchange: Exchange,
 ): Record<'dialler' | 'acceptor', Uint8Array> {
   const cookie = local.cookieOf(peer.name);
-  if (isOurKind(peer)) {
+  if (isQuorateNode(peer)) {
     return {
       dialler: boundDigest(cookie, 'dialler', exchange),
       acceptor: boundDigest(cookie, 'acceptor', exchange),

@@ -65,13 +65,13 @@ export class Inbox {
   }
 
   #dispatch(bytes: Uint8Array, start: number, versioned: boolean): void {
-    const kept = this.#sends.find(bytes, start);
-    if (kept !== null) return this.#deliver(kept, bytes, this.#sends.end, versioned);
+    const cached = this.#sends.find(bytes, start);
+    if (cached !== null) return this.#deliver(cached, bytes, this.#sends.end, versioned);
     const reader = new TermReader(bytes, start, bytes.length, this.#decode);
     const pending = readControl(reader);
     const { signal } = pending;
-    const speaker = signal.kind === 'spawnReply' ? signal.result : 'from' in signal ? signal.from : null;
-    if (signal.kind !== 'groupLeader' && !isFrom(speaker, this.#options.node)) {
+    const sender = signal.kind === 'spawnReply' ? signal.result : 'from' in signal ? signal.from : null;
+    if (signal.kind !== 'groupLeader' && !isFrom(sender, this.#options.node)) {
       throw new WireError(`the sender of a ${signal.kind} signal does not belong to ${this.#options.node.name}`, start);
     }
     if (!isKnownByOwnRef(signal, this.#options.node)) {
@@ -124,7 +124,7 @@ const SMALL_ATOM = 119;
 /** The size of the id, serial and creation that follow the node name in a pid. */
 const PID_NUMBERS_BYTES = 12;
 
-interface Kept extends Pick<SendSignal, 'from' | 'to'> {
+interface CachedSend extends Pick<SendSignal, 'from' | 'to'> {
   readonly bytes: Uint8Array;
 }
 
@@ -136,7 +136,7 @@ interface Kept extends Pick<SendSignal, 'from' | 'to'> {
  * stores only the pids, because a cached signal would keep its message alive.
  */
 class SendCache {
-  readonly #slots: (Kept | undefined)[] = Array.from({ length: SLOTS });
+  readonly #slots: (CachedSend | undefined)[] = Array.from({ length: SLOTS });
   /** The end offset of the control message that `find` last matched. */
   end = 0;
 
@@ -144,12 +144,12 @@ class SendCache {
   find(bytes: Uint8Array, start: number): PendingSignal | null {
     const end = sendEnd(bytes, start);
     if (end < 0) return null;
-    const kept = this.#slots[slotOf(bytes, start, end)];
-    if (kept === undefined || kept.bytes.length !== end - start) return null;
-    const known = kept.bytes;
+    const cached = this.#slots[slotOf(bytes, start, end)];
+    if (cached === undefined || cached.bytes.length !== end - start) return null;
+    const known = cached.bytes;
     for (let i = 0; i < known.length; i++) if (known[i] !== bytes[start + i]) return null;
     this.end = end;
-    const signal = { kind: 'send', from: kept.from, to: kept.to, message: undefined } as const;
+    const signal = { kind: 'send', from: cached.from, to: cached.to, message: undefined } as const;
     return { signal, payload: 'message', control: known };
   }
 

@@ -4,7 +4,7 @@
  * implementation uses EPMD (epmd-directory.ts).
  */
 import { parseNodeName } from './node-name.ts';
-import { isOutOfHandles, BLOCKED_HERE, type Address, type CloseReason } from '../transport/transport.ts';
+import { isOutOfDescriptors, LOCALLY_BLOCKED, type Address, type CloseReason } from '../transport/transport.ts';
 import type { Atom } from '../term/atom.ts';
 import type { EpmdName } from './epmd-messages.ts';
 
@@ -64,7 +64,12 @@ export function createResolveDirectory(resolve: ResolveNode): NodeDirectory {
 /** Returns the address to dial, or the reason why the node is unreachable. */
 export async function findAddress(directory: NodeDirectory, node: Atom): Promise<Address | CloseReason> {
   const found = await directory.lookup(node);
-  if (typeof found !== 'string' || isOutOfHandles(found) || BLOCKED_HERE.includes(found) || found === 'host_unknown')
+  if (
+    typeof found !== 'string' ||
+    isOutOfDescriptors(found) ||
+    LOCALLY_BLOCKED.includes(found) ||
+    found === 'host_unknown'
+  )
     return found;
   // A host that refuses the EPMD connection has no nodes, so that case counts as an unknown node.
   return found === 'timeout' || found === 'unreachable' ? 'host_silent' : UNKNOWN_NODE;

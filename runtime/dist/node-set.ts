@@ -21,9 +21,9 @@
  * - A pending inbound handshake postpones dialing only once, for at most `INBOUND_WAIT_MS`.
  */
 
-export const INBOUND_PATIENCE_MS = 1_000;
+export const INBOUND_WAIT_MS = 1_000;
 /** How long to wait for the peer's connection after a `nok`. It equals OTP's `net_setuptime`. */
-export const YIELD_PATIENCE_MS = 7_000;
+export const YIELD_TIMEOUT_MS = 7_000;
 
 export type SocketId = number;
 export type Verdict = 'ok' | 'ok_simultaneous' | 'alive' | 'not_allowed';
@@ -64,7 +64,7 @@ interface KnownNode {
   /** The inbound sockets whose verdict is postponed until the outbound attempt ends or has had its head start. */
   readonly held: Set<SocketId>;
   /** Whether dialing has already been postponed for an inbound handshake since the connection was requested. */
-  gaveWay: boolean;
+  hasPostponedDial: boolean;
   /** Whether a connection has been requested and is not established yet. */
   wanted: boolean;
   /** Whether this node received `nok` and is waiting for the peer to connect. */
@@ -134,9 +134,9 @@ function onWanted(set: NodeSet, node: KnownNode): readonly NodeSetEffect[] {
 /** Works toward a requested connection: dials, or first waits once for a pending inbound handshake. */
 function pursue(set: NodeSet, node: KnownNode): readonly NodeSetEffect[] {
   if (!node.wanted || node.up !== null || node.dialled !== null || node.yielded) return [];
-  if (node.inbound.size === 0 || node.gaveWay) return [dial(set, node)];
-  node.gaveWay = true;
-  return [startTimer(set, node, INBOUND_PATIENCE_MS)];
+  if (node.inbound.size === 0 || node.hasPostponedDial) return [dial(set, node)];
+  node.hasPostponedDial = true;
+  return [startTimer(set, node, INBOUND_WAIT_MS)];
 }
 
 function onClaimed(set: NodeSet, node: KnownNode, socket: SocketId): readonly NodeSetEffect[] {
@@ -144,14 +144,14 @@ function onClaimed(set: NodeSet, node: KnownNode, socket: SocketId): readonly No
   node.inbound.add(socket);
   if (node.up !== null) return [{ kind: 'verdict', socket, verdict: 'alive' }];
   if (node.dialled === null) return [{ kind: 'verdict', socket, verdict: 'ok' }];
-  if (!node.spoke && !node.gaveWay) {
+  if (!node.spoke && !node.hasPostponedDial) {
     const dropped = node.dialled;
     node.dialled = null;
     return [{ kind: 'drop', socket: dropped }, ...pursue(set, node), { kind: 'verdict', socket, verdict: 'ok' }];
   }
   if (node.name > set.self) return [{ kind: 'verdict', socket, verdict: 'ok_simultaneous' }];
   node.held.add(socket);
-  return node.held.size === 1 ? [startTimer(set, node, INBOUND_PATIENCE_MS)] : [];
+  return node.held.size === 1 ? [startTimer(set, node, INBOUND_WAIT_MS)] : [];
 }
 
 /** Sends the verdicts that were postponed for the outbound attempt. */
@@ -166,7 +166,7 @@ function onYielded(set: NodeSet, node: KnownNode, socket: SocketId): readonly No
   if (node.dialled !== socket) return [];
   node.dialled = null;
   node.yielded = true;
-  return [{ kind: 'drop', socket }, ...release(node), startTimer(set, node, YIELD_PATIENCE_MS)];
+  return [{ kind: 'drop', socket }, ...release(node), startTimer(set, node, YIELD_TIMEOUT_MS)];
 }
 
 function onProved(node: KnownNode, socket: SocketId): readonly NodeSetEffect[] {
@@ -201,7 +201,10 @@ function onEnded(set: NodeSet, node: KnownNode, socket: SocketId, reason: string
   if (node.dialled !== socket) return [];
   node.dialled = null;
   const released = release(node);
-  return [...released, ...(node.inbound.size > 0 && !node.gaveWay ? pursue(set, node) : giveUp(node, reason))];
+  return [
+    ...released,
+    ...(node.inbound.size > 0 && !node.hasPostponedDial ? pursue(set, node) : abandon(node, reason)),
+  ];
 }
 
 function onTimer(set: NodeSet, node: KnownNode, token: number): readonly NodeSetEffect[] {
@@ -209,7 +212,7 @@ function onTimer(set: NodeSet, node: KnownNode, token: number): readonly NodeSet
   node.timer = 0;
   if (node.dialled !== null) return release(node);
   if (!node.wanted || node.up !== null) return [];
-  return node.yielded ? giveUp(node, 'setup_timeout') : [dial(set, node)];
+  return node.yielded ? abandon(node, 'setup_timeout') : [dial(set, node)];
 }
 
 function onDisconnect(node: KnownNode, reason: string): readonly NodeSetEffect[] {
@@ -224,11 +227,11 @@ function onDisconnect(node: KnownNode, reason: string): readonly NodeSetEffect[]
     node.up = null;
     effects.push({ kind: 'down', node: node.name, socket, reason }, { kind: 'drop', socket });
   }
-  if (node.wanted) effects.push(...giveUp(node, reason));
+  if (node.wanted) effects.push(...abandon(node, reason));
   return effects;
 }
 
-function giveUp(node: KnownNode, reason: string): readonly NodeSetEffect[] {
+function abandon(node: KnownNode, reason: string): readonly NodeSetEffect[] {
   const effects: readonly NodeSetEffect[] = node.wanted ? [{ kind: 'unreachable', node: node.name, reason }] : [];
   settle(node);
   return effects;
@@ -238,7 +241,7 @@ function giveUp(node: KnownNode, reason: string): readonly NodeSetEffect[] {
 function settle(node: KnownNode): void {
   node.wanted = false;
   node.yielded = false;
-  node.gaveWay = false;
+  node.hasPostponedDial = false;
   node.timer = 0;
 }
 
@@ -265,7 +268,7 @@ function newNode(name: string): KnownNode {
     spoke: false,
     inbound: new Set(),
     held: new Set(),
-    gaveWay: false,
+    hasPostponedDial: false,
     wanted: false,
     yielded: false,
     timer: 0,

@@ -11,8 +11,8 @@ import { joinBytes, withLength } from './byte-fields.ts';
 import { decideAcceptor, startAcceptor, startDialler, stepAcceptor, stepDialler } from './handshake.ts';
 import type { AcceptorState, DiallerState, HandshakeEffect, HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { NONCE_BYTES } from './handshake-messages.ts';
-import { INBOUND_PATIENCE_MS, type Verdict } from './node-set.ts';
-import { setPatience, type Env, type TimerHandle } from '../env.ts';
+import { INBOUND_WAIT_MS, type Verdict } from './node-set.ts';
+import { setResponseTimeout, type Env, type TimerHandle } from '../env.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { connectionError, type ConnectionFailure } from '../transport/transport.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents, Transport } from '../transport/transport.ts';
@@ -21,7 +21,7 @@ export const SETUP_TIMEOUT_MS = 7_000;
 /** Enough for a name of 255 bytes and a hello, with a margin. */
 export const HANDSHAKE_FRAME_BYTES_MAX = 512;
 /** How long a closing socket may take to write its buffered data. */
-const CLOSE_PATIENCE_MS = 2_000;
+const CLOSE_TIMEOUT_MS = 2_000;
 /** How long the peer has to read the remaining data after a graceful close. */
 const LINGER_MS = 1_000;
 /** The first two bytes that a TLS client sends (RFC 8446, section 5.1). */
@@ -93,7 +93,7 @@ export class NodeSocket implements ConnectionEvents {
       frameBytesMax: HANDSHAKE_FRAME_BYTES_MAX,
     });
     this.#state = node === null ? { side: 'acceptor', handshake: startAcceptor().state } : dialling();
-    this.#progress();
+    this.#restartSetupTimer();
   }
 
   get ended(): boolean {
@@ -218,7 +218,7 @@ export class NodeSocket implements ConnectionEvents {
     const proof = Uint8Array.from(body);
     this.#hasWaited = true;
     this.#timer?.cancel();
-    this.#timer = setPatience(this.#owner.env, INBOUND_PATIENCE_MS, () => {
+    this.#timer = setResponseTimeout(this.#owner.env, INBOUND_WAIT_MS, () => {
       if (own.proved) this.close('outdone');
       else this.onBytes(withLength(proof, this.#owner.handshakeLengthBytes));
     });
@@ -236,7 +236,7 @@ export class NodeSocket implements ConnectionEvents {
       this.#state = { side: 'acceptor', handshake: step.state };
       this.#perform(step.effects);
     }
-    if (!this.#ended && this.#state.side !== 'proved') this.#progress();
+    if (!this.#ended && this.#state.side !== 'proved') this.#restartSetupTimer();
   }
 
   #perform(effects: readonly HandshakeEffect[]): void {
@@ -270,9 +270,9 @@ export class NodeSocket implements ConnectionEvents {
   }
 
   /** Restarts the setup timer, which happens after each complete handshake message. */
-  #progress(): void {
+  #restartSetupTimer(): void {
     this.#timer?.cancel();
-    this.#timer = setPatience(this.#owner.env, SETUP_TIMEOUT_MS, () => {
+    this.#timer = setResponseTimeout(this.#owner.env, SETUP_TIMEOUT_MS, () => {
       this.#connection?.destroy();
       this.#end('setup_timeout', null);
     });
@@ -289,7 +289,7 @@ export class NodeSocket implements ConnectionEvents {
     const connection = this.#connection;
     if (connection === null) return;
     connection.close(lingerMs);
-    if (connection.bufferedBytes > 0) this.#owner.env.setTimer(CLOSE_PATIENCE_MS, () => connection.destroy(), true);
+    if (connection.bufferedBytes > 0) this.#owner.env.setTimer(CLOSE_TIMEOUT_MS, () => connection.destroy(), true);
   }
 }
 

@@ -18,7 +18,7 @@ import {
   writeControl,
   type EncodedMessage,
 } from '../codec/control.ts';
-import { PART_BYTES, type Fragment } from '../codec/fragments.ts';
+import { FRAGMENT_BYTES, type Fragment } from '../codec/fragments.ts';
 import { toOlderForm } from '../codec/older-forms.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
@@ -26,14 +26,14 @@ import type { Env } from '../env.ts';
 import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Connection } from '../transport/transport.ts';
-import { PartQueue, type EncodedSignal, type PartSink } from './part-queue.ts';
+import { FragmentQueue, type EncodedSignal, type FragmentSink } from './part-queue.ts';
 
 const FLUSH_BYTES = 65_536;
 const BUFFER_BYTES = 131_072;
 /** The buffer is replaced if a large frame has grown it beyond this size. */
 const BUFFER_KEPT_BYTES = 1_048_576;
 /** No more fragments are written while the socket buffers this many bytes, so that other frames can be interleaved. */
-const PARTS_WINDOW_BYTES = 262_144;
+const FRAGMENT_WINDOW_BYTES = 262_144;
 
 const VERSION = 131;
 const PASS_THROUGH = 112;
@@ -57,7 +57,7 @@ export interface OutboxOptions {
 
 /** A sender that waits for the socket to drain, and optionally for the queued fragments as well. */
 interface Waiter {
-  readonly forParts: boolean;
+  readonly forFragments: boolean;
   readonly resolve: () => void;
 }
 
@@ -70,9 +70,9 @@ export class Outbox {
    */
   sentBytes = 0;
   readonly #options: OutboxOptions;
-  readonly #parts: PartQueue;
-  readonly #sink: PartSink = {
-    onPart: (part) => this.#writePart(part),
+  readonly #fragments: FragmentQueue;
+  readonly #sink: FragmentSink = {
+    onFragment: (part) => this.#writeFragment(part),
     onSignal: (signal) => void this.#writeFrame(signal.control, signal.payload),
   };
   readonly #flush = (): void => this.flush();
@@ -85,17 +85,17 @@ export class Outbox {
   #isWriting = false;
   readonly #nested: EncodedMessage[] = [];
   /** The number of bytes that the socket had buffered at the last check. */
-  #behindBytes = 0;
+  #socketBytes = 0;
   #waiters: Waiter[] = [];
 
   constructor(options: OutboxOptions) {
     this.#options = options;
-    this.#parts = new PartQueue(options.frameBytesMax);
+    this.#fragments = new FragmentQueue(options.frameBytesMax);
   }
 
   /** The number of bytes that have not been passed to the operating system yet. */
   get pendingBytes(): number {
-    return this.#options.connection.bufferedBytes + this.#parts.bytes + this.#writer.position;
+    return this.#options.connection.bufferedBytes + this.#fragments.bytes + this.#writer.position;
   }
 
   /** @throws `not_sendable`. In that case nothing is sent. */
@@ -131,7 +131,7 @@ export class Outbox {
     } finally {
       this.#isWriting = false;
     }
-    if (this.#mustQueue(writer.position - start)) return this.#takeBack(start, controlEnd, senderOf(signal));
+    if (this.#mustQueue(writer.position - start)) return this.#moveToQueue(start, controlEnd, senderOf(signal));
     return this.#endFrame(start);
   }
 
@@ -160,30 +160,30 @@ export class Outbox {
   drained(): Promise<void> {
     const { highWaterBytes } = this.#options;
     if (this.#closed || (this.pendingBytes <= highWaterBytes && !this.#isOverloaded)) return Promise.resolve();
-    const forParts = this.#frontBytes <= highWaterBytes;
-    return new Promise((resolve) => this.#waiters.push({ forParts, resolve }));
+    const forFragments = this.#frontBytes <= highWaterBytes;
+    return new Promise((resolve) => this.#waiters.push({ forFragments, resolve }));
   }
 
   flush(): void {
     if (this.#isWriting) return;
     this.#scheduled = false;
     if (this.#closed) return;
-    while (!this.#parts.idle && this.#hasWindow()) this.#parts.round(this.#sink);
-    this.#give();
+    while (!this.#fragments.idle && this.#hasWindow()) this.#fragments.round(this.#sink);
+    this.#writeToSocket();
   }
 
   /** Called when the socket's buffer is empty. */
   onDrain(): void {
     if (this.#closed) return;
-    if (this.#parts.idle) this.#settle();
+    if (this.#fragments.idle) this.#settle();
     else this.flush();
   }
 
   /** Writes everything to the socket, including queued fragments, and accepts no more signals. */
   end(): void {
     if (this.#closed) return;
-    while (!this.#parts.idle) this.#parts.round(this.#sink);
-    this.#give();
+    while (!this.#fragments.idle) this.#fragments.round(this.#sink);
+    this.#writeToSocket();
     this.drop();
   }
 
@@ -217,9 +217,9 @@ export class Outbox {
     buffer[start + 1] = size >>> 16;
     buffer[start + 2] = size >>> 8;
     buffer[start + 3] = size;
-    if (position >= FLUSH_BYTES) this.#give();
+    if (position >= FLUSH_BYTES) this.#writeToSocket();
     else this.#schedule();
-    return this.#behindBytes + this.#writer.position <= this.#options.highWaterBytes;
+    return this.#socketBytes + this.#writer.position <= this.#options.highWaterBytes;
   }
 
   #writeFrame(control: Uint8Array, payload: Uint8Array | null): boolean {
@@ -234,46 +234,46 @@ export class Outbox {
     return this.#endFrame(start);
   }
 
-  #writePart({ head, part }: Fragment): void {
+  #writeFragment({ head, part }: Fragment): void {
     const writer = this.#writer;
     writer.u32(head.length + part.length);
     writer.bytes(head);
     writer.bytes(part);
-    if (writer.position >= FLUSH_BYTES) this.#give();
+    if (writer.position >= FLUSH_BYTES) this.#writeToSocket();
   }
 
   #mustQueue(size: number): boolean {
-    return this.#options.fragments && (size > PART_BYTES || !this.#parts.idle);
+    return this.#options.fragments && (size > FRAGMENT_BYTES || !this.#fragments.idle);
   }
 
   /** Moves the frame that was just encoded from the buffer to the fragment queue. */
-  #takeBack(start: number, controlEnd: number, sender: string | null): boolean {
+  #moveToQueue(start: number, controlEnd: number, sender: string | null): boolean {
     const writer = this.#writer;
     const control = copyOf(writer.buffer, start + 7, controlEnd);
     const payload = writer.position > controlEnd ? copyOf(writer.buffer, controlEnd, writer.position) : null;
     writer.position = start;
     if (writer.buffer.length > BUFFER_KEPT_BYTES) {
-      this.#give();
+      this.#writeToSocket();
       this.#writer = new TermWriter(BUFFER_BYTES);
     }
     return this.#queue({ control, payload, sender });
   }
 
   #queue(signal: EncodedSignal): boolean {
-    if (!this.#parts.admit(signal)) return this.#writeFrame(signal.control, signal.payload);
+    if (!this.#fragments.admit(signal)) return this.#writeFrame(signal.control, signal.payload);
     this.#schedule();
     this.#checkBacklog();
     return this.pendingBytes <= this.#options.highWaterBytes;
   }
 
-  #give(): void {
+  #writeToSocket(): void {
     const writer = this.#writer;
     if (writer.position > 0) {
       this.sentBytes += writer.position;
       const { connection, highWaterBytes } = this.#options;
       connection.write(writer.take(), highWaterBytes < DRAIN_BYTES ? () => this.#settle() : undefined);
     }
-    if (!this.#parts.idle && this.#hasWindow()) this.#schedule();
+    if (!this.#fragments.idle && this.#hasWindow()) this.#schedule();
     this.#settle();
   }
 
@@ -284,7 +284,7 @@ export class Outbox {
   }
 
   #hasWindow(): boolean {
-    return this.#options.connection.bufferedBytes + this.#writer.position < PARTS_WINDOW_BYTES;
+    return this.#options.connection.bufferedBytes + this.#writer.position < FRAGMENT_WINDOW_BYTES;
   }
 
   /** The number of unsent bytes that precede the next small message. */
@@ -301,12 +301,12 @@ export class Outbox {
   /** Checks the backlog, and either wakes waiting senders or reports an overload. */
   #settle(): void {
     const { connection, highWaterBytes } = this.#options;
-    this.#behindBytes = connection.bufferedBytes;
+    this.#socketBytes = connection.bufferedBytes;
     this.#checkBacklog();
     if (this.#waiters.length === 0 || this.#frontBytes > highWaterBytes / 2) return;
-    const partsWait = this.pendingBytes > highWaterBytes / 2;
-    const released = this.#waiters.filter(({ forParts }) => !(forParts && partsWait));
-    this.#waiters = this.#waiters.filter(({ forParts }) => forParts && partsWait);
+    const fragmentsWait = this.pendingBytes > highWaterBytes / 2;
+    const released = this.#waiters.filter(({ forFragments }) => !(forFragments && fragmentsWait));
+    this.#waiters = this.#waiters.filter(({ forFragments }) => forFragments && fragmentsWait);
     for (const { resolve } of released) resolve();
   }
 }

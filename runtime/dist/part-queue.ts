@@ -9,7 +9,7 @@
  *   streams are done, and so does every signal after it.
  */
 
-import { PART_BYTES, splitFragments } from '../codec/fragments.ts';
+import { FRAGMENT_BYTES, splitFragments } from '../codec/fragments.ts';
 import type { Fragment } from '../codec/fragments.ts';
 import { Fifo } from '../fifo.ts';
 
@@ -25,20 +25,20 @@ export interface EncodedSignal {
 }
 
 /** Receives the output of a round, in the order in which it must be sent. */
-export interface PartSink {
-  onPart(part: Fragment): void;
+export interface FragmentSink {
+  onFragment(part: Fragment): void;
   onSignal(signal: EncodedSignal): void;
 }
 
 interface Stream {
   readonly sender: string | null;
-  readonly parts: readonly Fragment[];
+  readonly fragments: readonly Fragment[];
   readonly bytes: number;
-  partsSent: number;
+  fragmentsSent: number;
   behind: Fifo<EncodedSignal>;
 }
 
-export class PartQueue {
+export class FragmentQueue {
   /** The number of queued bytes. */
   bytes = 0;
   /** The streams by sender. Each sender has at most one. */
@@ -68,23 +68,23 @@ export class PartQueue {
     const ahead = this.#streams.get(signal.sender);
     if (ahead !== undefined) return this.#wait(ahead.behind, signal);
     const bytes = signalBytes(signal);
-    if (payload === null || bytes <= PART_BYTES) return false;
-    const parts = splitFragments(signal.control, payload, ++this.#sequence);
-    this.#streams.set(signal.sender, { sender: signal.sender, parts, bytes, partsSent: 0, behind: new Fifo() });
+    if (payload === null || bytes <= FRAGMENT_BYTES) return false;
+    const fragments = splitFragments(signal.control, payload, ++this.#sequence);
+    this.#streams.set(signal.sender, { sender: signal.sender, fragments, bytes, fragmentsSent: 0, behind: new Fifo() });
     this.bytes += payload.length;
     if (signal.sender === null) this.#barrier = new Fifo();
     return true;
   }
 
   /** Emits one fragment of each stream, and then the signals that waited behind the streams that finished. */
-  round(sink: PartSink): void {
+  round(sink: FragmentSink): void {
     const finished: Stream[] = [];
     for (const stream of this.#streams.values()) {
-      if (stream.partsSent === 0 && !this.#begin(stream)) break;
-      const part = stream.parts[stream.partsSent++] as Fragment;
+      if (stream.fragmentsSent === 0 && !this.#begin(stream)) break;
+      const part = stream.fragments[stream.fragmentsSent++] as Fragment;
       this.bytes -= part.part.length;
-      sink.onPart(part);
-      if (stream.partsSent === stream.parts.length) finished.push(stream);
+      sink.onFragment(part);
+      if (stream.fragmentsSent === stream.fragments.length) finished.push(stream);
     }
     if (finished.length === 0) return;
     for (const { sender, bytes } of finished) {
@@ -101,15 +101,15 @@ export class PartQueue {
   }
 
   #begin({ bytes }: Stream): boolean {
-    const hasRoom = this.#begun < STREAMS_MAX && this.#begunBytes + bytes <= this.#begunBytesMax;
-    if (!hasRoom && this.#begun > 0) return false;
+    const fits = this.#begun < STREAMS_MAX && this.#begunBytes + bytes <= this.#begunBytesMax;
+    if (!fits && this.#begun > 0) return false;
     this.#begun += 1;
     this.#begunBytes += bytes;
     return true;
   }
 
   /** Releases a sender's signals up to its next large message. The rest of the queue moves behind that message. */
-  #releaseBehind({ sender, behind }: Stream, sink: PartSink): void {
+  #releaseBehind({ sender, behind }: Stream, sink: FragmentSink): void {
     while (behind.first !== undefined) {
       this.#releaseFirst(behind, sink);
       const next = this.#streams.get(sender);
@@ -118,7 +118,7 @@ export class PartQueue {
   }
 
   /** Releases the signals behind a barrier, up to the next barrier. */
-  #releaseBarrier(waiting: Fifo<EncodedSignal>, sink: PartSink): void {
+  #releaseBarrier(waiting: Fifo<EncodedSignal>, sink: FragmentSink): void {
     while (waiting.first !== undefined) {
       const isBarred = this.#barrier !== null || (waiting.first.sender === null && this.#streams.size > 0);
       if (isBarred) return void (this.#barrier = waiting);
@@ -126,7 +126,7 @@ export class PartQueue {
     }
   }
 
-  #releaseFirst(waiting: Fifo<EncodedSignal>, sink: PartSink): void {
+  #releaseFirst(waiting: Fifo<EncodedSignal>, sink: FragmentSink): void {
     const signal = waiting.shift() as EncodedSignal;
     this.bytes -= signalBytes(signal);
     if (!this.admit(signal)) sink.onSignal(signal);

@@ -12,21 +12,21 @@
 
 export const CHECKS_PER_TICK_TIME = 4;
 
-export interface PeerLife {
+export interface PeerLiveness {
   /** How long the peer may be silent. */
   readonly silenceMs: number;
   /** The time of the last check. */
   checkedAtMs: number;
   /** The time of the last check that found new bytes. */
-  heardAtMs: number;
+  receivedAtMs: number;
   receivedBytes: number;
   sentBytes: number;
 }
 
 export type PeerVerdict = 'fine' | 'tick' | 'silent';
 
-export function createPeerLife(silenceMs: number, nowMs: number): PeerLife {
-  return { silenceMs, checkedAtMs: nowMs, heardAtMs: nowMs, receivedBytes: 0, sentBytes: 0 };
+export function createPeerLiveness(silenceMs: number, nowMs: number): PeerLiveness {
+  return { silenceMs, checkedAtMs: nowMs, receivedAtMs: nowMs, receivedBytes: 0, sentBytes: 0 };
 }
 
 /** Returns the interval at which to call `checkPeer` for a given silence timeout. */
@@ -41,23 +41,23 @@ export function checkIntervalMs(silenceMs: number): number {
  * @param sentBytes The total number of bytes written to the socket.
  */
 export function checkPeer(
-  peer: PeerLife,
+  peer: PeerLiveness,
   nowMs: number,
   intervalMs: number,
   receivedBytes: number,
   sentBytes: number,
 ): PeerVerdict {
   const { silenceMs } = peer;
-  if (receivedBytes !== peer.receivedBytes) peer.heardAtMs = nowMs;
+  if (receivedBytes !== peer.receivedBytes) peer.receivedAtMs = nowMs;
   // This check is late because this node was paused, for example by a blocked event loop. The peer's data may not have
   // been read yet, so the peer gets one more interval.
   else if (nowMs - peer.checkedAtMs > 2 * intervalMs) {
-    peer.heardAtMs = Math.max(peer.heardAtMs, nowMs - silenceMs + intervalMs);
+    peer.receivedAtMs = Math.max(peer.receivedAtMs, nowMs - silenceMs + intervalMs);
   }
   const quiet = sentBytes === peer.sentBytes;
   peer.checkedAtMs = nowMs;
   peer.receivedBytes = receivedBytes;
   peer.sentBytes = sentBytes;
-  if (nowMs - peer.heardAtMs >= silenceMs) return 'silent';
+  if (nowMs - peer.receivedAtMs >= silenceMs) return 'silent';
   return quiet ? 'tick' : 'fine';
 }

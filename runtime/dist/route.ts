@@ -32,12 +32,12 @@ export class Route {
    *
    * @throws `not_sendable`
    */
-  keep(signal: Signal): void {
+  enqueue(signal: Signal): void {
     const { control, payload } = encodeSignal(signal);
-    this.keepEncoded(control, payload);
+    this.enqueueEncoded(control, payload);
   }
 
-  keepEncoded(control: Uint8Array, payload: Uint8Array | null): void {
+  enqueueEncoded(control: Uint8Array, payload: Uint8Array | null): void {
     this.#waiting.push({ control, payload });
     this.waitingBytes += control.length + (payload?.length ?? 0);
   }
@@ -71,7 +71,7 @@ export class Route {
   }
 
   /** Discards the queued signals after a failed connection attempt. */
-  giveUp(): void {
+  abandon(): void {
     this.#clear();
     for (const resolve of this.#drains.splice(0)) resolve();
     for (const resolve of this.#connects.splice(0)) resolve(false);

@@ -20,10 +20,10 @@ import type {
   Self,
   SpawnOptions,
 } from '../process/self.ts';
-import { sendFollowed } from '../process/tracing.ts';
+import { sendTraced } from '../process/tracing.ts';
 import type { Atom } from '../term/atom.ts';
-import { givenReason } from '../term/exit-reason.ts';
-import { nobodyOf, type Pid } from '../term/pid.ts';
+import { normalizeReason } from '../term/exit-reason.ts';
+import { placeholderPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { scheduler, self, withScheduler } from './default.ts';
 import { offloadFrom, type OffloadOptions } from './offloading.ts';
@@ -173,7 +173,7 @@ export function offload(
 export function send(to: Destination, message: unknown): void {
   const caller = currentSelf();
   if (caller !== undefined) caller.send(to, message);
-  else sendFollowed(scheduler(), nobodyOf(scheduler()), to, message);
+  else sendTraced(scheduler(), placeholderPid(scheduler()), to, message);
 }
 
 /**
@@ -236,7 +236,7 @@ export function exit(...args: [unknown] | [Pid | Self, unknown]): void {
   const [pid, reason] = args as [Pid | Self, unknown];
   const caller = currentSelf();
   if (caller !== undefined) caller.exit(pid, reason);
-  else scheduler().exit(nobodyOf(scheduler()), pid, givenReason(reason));
+  else scheduler().exit(placeholderPid(scheduler()), pid, normalizeReason(reason));
 }
 
 /**
@@ -438,7 +438,7 @@ export function whereis(name: string | Atom): Pid | undefined {
  * @throws `not_sendable` if the message cannot be copied; `badarg` for a negative delay or an invalid destination
  */
 export function sendAfter(delayMs: number, to: Destination, message: unknown): Ref {
-  return scheduler().sendAfter(currentSelf()?.pid ?? nobodyOf(scheduler()), delayMs, to, message);
+  return scheduler().sendAfter(currentSelf()?.pid ?? placeholderPid(scheduler()), delayMs, to, message);
 }
 
 /**

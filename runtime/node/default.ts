@@ -10,7 +10,7 @@ import type { Self } from '../process/self.ts';
 let defaultScheduler: Scheduler | null = null;
 /** Code of an exited process can keep running, and must not start new work on a stopped scheduler. */
 const stopped: WeakSet<Scheduler> = new WeakSet();
-const besides: Set<Scheduler> = new Set();
+const secondarySchedulers: Set<Scheduler> = new Set();
 let hasOneStopped = false;
 
 export function setDefaultScheduler(scheduler: Scheduler): void {
@@ -20,13 +20,13 @@ export function setDefaultScheduler(scheduler: Scheduler): void {
 /** The first node that starts on a thread becomes the default. Nodes that start while it runs never do. */
 export function offerDefaultScheduler(scheduler: Scheduler): void {
   if (defaultScheduler === null) defaultScheduler = scheduler;
-  else besides.add(scheduler);
+  else secondarySchedulers.add(scheduler);
 }
 
 /** Called when the scheduler's node has stopped. */
 export function releaseDefaultScheduler(scheduler: Scheduler): void {
   stopped.add(scheduler);
-  besides.delete(scheduler);
+  secondarySchedulers.delete(scheduler);
   hasOneStopped ||= scheduler.env === realEnv;
   if (defaultScheduler === scheduler) defaultScheduler = null;
 }
@@ -56,16 +56,16 @@ export function scheduler(): Scheduler {
 /** Like `scheduler`, for async functions. It rejects in the next turn so that a retry loop cannot block the thread. */
 export function withScheduler<T>(work: (at: Scheduler) => Promise<T>): Promise<T> {
   const found = runningScheduler();
-  return found === null ? refuseNextTurn(presentEnv(), noNode()) : work(found);
+  return found === null ? refuseNextTurn(currentEnv(), noNode()) : work(found);
 }
 
 export function noNode(): QuorateError {
-  if (besides.size > 0) return runtimeError('default_node_stopped', {});
+  if (secondarySchedulers.size > 0) return runtimeError('default_node_stopped', {});
   return runtimeError(hasOneStopped ? 'node_was_stopped' : 'no_node', { copies: describeCopies() });
 }
 
 /** Returns the `Env` of the current node, or the real environment if there is no node. */
-export function presentEnv(): Env {
+export function currentEnv(): Env {
   return findScheduler()?.env ?? realEnv;
 }
 

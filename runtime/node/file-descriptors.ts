@@ -5,21 +5,22 @@
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { hasCode, messageOf, runtimeError } from '../errors.ts';
-import { isOutOfHandles } from '../transport/transport.ts';
+import { isOutOfDescriptors } from '../transport/transport.ts';
 
 /** A module and its imports are read concurrently, so a load needs several descriptors. */
 const NEEDED = 4;
 
 /** Call this before a dynamic import. @throws `system_limit` if too few file descriptors are free */
-export function assertFreeHandles(operation: string): void {
-  const handles: number[] = [];
+export function assertFreeDescriptors(operation: string): void {
+  const descriptors: number[] = [];
   try {
-    while (handles.length < NEEDED) handles.push(openSync(devNull, 'r'));
+    while (descriptors.length < NEEDED) descriptors.push(openSync(devNull, 'r'));
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    if (isOutOfHandles(code.toLowerCase())) throw runtimeError('too_many_open_files', { operation, why: code }, error);
+    if (isOutOfDescriptors(code.toLowerCase()))
+      throw runtimeError('too_many_open_files', { operation, why: code }, error);
   } finally {
-    for (const handle of handles) closeSync(handle);
+    for (const descriptor of descriptors) closeSync(descriptor);
   }
 }
 
@@ -28,9 +29,9 @@ export function assertFreeHandles(operation: string): void {
  * because the original error does not cross threads.
  */
 export function asSystemLimit(error: unknown): unknown {
-  const isOfPart = ['thread_ended', 'module_failed', 'listen_failed', 'epmd_unreachable'].some((code) =>
+  const isComponentError = ['thread_ended', 'module_failed', 'listen_failed', 'epmd_unreachable'].some((code) =>
     hasCode(error, code),
   );
-  if (!isOfPart || !/\bE[MN]FILE\b|too many open files/i.test(messageOf(error))) return error;
+  if (!isComponentError || !/\bE[MN]FILE\b|too many open files/i.test(messageOf(error))) return error;
   return runtimeError('too_many_open_files', { operation: 'LocalNode.start', why: messageOf(error) }, error);
 }

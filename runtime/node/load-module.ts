@@ -8,19 +8,19 @@ import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import type { ModuleLoader } from '../process/spawn/load-function.ts';
-import { assertFreeHandles } from './file-descriptors.ts';
+import { assertFreeDescriptors } from './file-descriptors.ts';
 import { importModule } from './own-copy.ts';
 import { resolvePackage } from './resolve-package.ts';
 import { registerTsx } from './tsx.ts';
 
 /** Node.js 24 retries an import that failed for lack of file descriptors. Node.js 20 caches the failure. */
-const REMEMBERS_FAILURES = Number.parseInt(process.versions.node, 10) < 24;
+const CACHES_FAILED_IMPORTS = Number.parseInt(process.versions.node, 10) < 24;
 const tried = new Set<string>();
 
 /** Imports a URL. It first checks for free file descriptors if a failure would be permanent. */
 export async function loadUrl(url: string): ReturnType<ModuleLoader> {
-  if (REMEMBERS_FAILURES && url.startsWith('file:') && !tried.has(url)) {
-    assertFreeHandles('Cannot read the module');
+  if (CACHES_FAILED_IMPORTS && url.startsWith('file:') && !tried.has(url)) {
+    assertFreeDescriptors('Cannot read the module');
     tried.add(url);
   }
   return importModule(url);

@@ -8,14 +8,14 @@
  *   the same node name and creation.
  */
 import { EventEmitter } from 'eventemitter3';
-import { noteProved } from '../admission.ts';
+import { recordAuthenticated } from '../admission.ts';
 import { longScheduleChannel, type LongScheduleReport } from '../channels.ts';
 import { describeCopies } from '../copies.ts';
 import { assertNodeName } from '../dist/node-name.ts';
 import { realEnv, type Env } from '../env.ts';
 import { fromPlainError, hasCode, type QuorateError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
-import { knownEvent, tellListeners } from '../listeners.ts';
+import { knownEvent, notifyListeners } from '../listeners.ts';
 import { stderrLogger } from '../log.ts';
 import { runProcess } from '../process/run.ts';
 import type { Scheduler } from '../process/scheduler.ts';
@@ -110,10 +110,10 @@ export class LocalNode {
   /** The connected nodes. They are reconnected if the system thread is lost. */
   readonly #peers = new Set<string>();
   readonly #formerPeers = new Set<string>();
-  readonly #lastWorks: (() => unknown)[] = [];
+  readonly #afterStopCallbacks: (() => unknown)[] = [];
   readonly #control: NodeControl = {
     nodeUp: (node, hidden, isOurKind) => {
-      noteProved(this.#network.admission, node, isOurKind);
+      recordAuthenticated(this.#network.admission, node, isOurKind);
       this.#thread.mesh.catchUp(this.systemThread, () => this.nodes().includes(node));
       this.#peers.add(node);
       this.#emit('nodeup', node, hidden);
@@ -390,7 +390,7 @@ export class LocalNode {
 
   /** Registers a callback that `stop` runs after all processes and threads have ended. @internal */
   afterStop(work: () => unknown): void {
-    this.#lastWorks.push(work);
+    this.#afterStopCallbacks.push(work);
   }
 
   /** How long the event loop of a worker thread has been blocked, in milliseconds. @internal */
@@ -403,7 +403,7 @@ export class LocalNode {
     this.scheduler.stop(Exit.shutdown);
     await this.#threads?.stop();
     await awaitThreadEnd(this.name, this.#offloading.close());
-    for (const work of this.#lastWorks) await work();
+    for (const work of this.#afterStopCallbacks) await work();
     releaseDefaultScheduler(this.scheduler);
     this.#events.removeAllListeners();
     this.#stopLogging();
@@ -430,7 +430,7 @@ export class LocalNode {
         this.#emit('thread', thread, 'lost', reason);
       },
       onReplaced: async (thread) => {
-        if (thread === this.systemThread && this.#options.name !== undefined && !(await this.#joinAgain())) return;
+        if (thread === this.systemThread && this.#options.name !== undefined && !(await this.#restartNetwork())) return;
         this.#emit('thread', thread, 'replaced', undefined);
       },
       onLongSchedule: (found, pid) => {
@@ -442,7 +442,7 @@ export class LocalNode {
   }
 
   /** Restarts networking after the system thread was lost. False if its replacement is lost or the node is stopping. */
-  async #joinAgain(): Promise<boolean> {
+  async #restartNetwork(): Promise<boolean> {
     for (const peer of this.#peers) {
       this.#formerPeers.add(peer);
       this.#control.nodeDown(peer, 'system_thread_lost');
@@ -455,7 +455,7 @@ export class LocalNode {
   }
 
   #emit<E extends keyof NodeEvents>(event: E, ...args: NodeEvents[E]): void {
-    tellListeners(this.#events, event, ...(args as never));
+    notifyListeners(this.#events, event, ...(args as never));
   }
 }
 

@@ -45,7 +45,7 @@ export function logReports(node: Atom, creation: number, logger: Logger, now: ()
     log(crashEvent(report));
   };
   const onSupervisor = (report: SupervisorReport): void => {
-    if (!isOurs(report.supervisor) || crashes.isOf(report)) return;
+    if (!isOurs(report.supervisor) || crashes.covers(report)) return;
     log(supervisorEvent(report));
   };
   const onTrace = (report: TraceReport): void => {
@@ -91,14 +91,14 @@ class KnownCrashes {
     }
   }
 
-  isOf({ supervisor, context, reason, child: { pid } }: SupervisorReport): boolean {
+  covers({ supervisor, context, reason, child: { pid } }: SupervisorReport): boolean {
     if (context === 'shutdown' || (pid !== undefined && pid.node !== supervisor.node)) return false;
     const { root } = explainReason(reason);
     const isSeen = this.#seen.has(describeValue(root));
     if (pid === undefined) return isThrown(root) || isSeen;
     // If the error has been seen for another pid, that process threw it and ended the child through a link.
-    const mayBeOnItsWay = pidThread(pid) !== pidThread(supervisor) && isThrown(root) && !isSeen;
-    return this.#seen.has(pid.toString()) || mayBeOnItsWay;
+    const mayBeInFlight = pidThread(pid) !== pidThread(supervisor) && isThrown(root) && !isSeen;
+    return this.#seen.has(pid.toString()) || mayBeInFlight;
   }
 }
 
@@ -111,9 +111,9 @@ function crashEvent(report: CrashReport): RuntimeEvent {
   const { server } = report;
   return {
     code: 'process_crashed',
-    process: describeWho(report.pid, report.registeredName),
+    process: describeProcess(report.pid, report.registeredName),
     initialCall: report.initialCall,
-    reason: describeWhy(report),
+    reason: describeCrash(report),
     ...(server && {
       lastMessage: server.lastMessage === undefined ? 'none' : showMessage(server.lastMessage),
       state: show(server.state),
@@ -128,7 +128,7 @@ function crashEvent(report: CrashReport): RuntimeEvent {
 }
 
 /** Describes the cause of a crash. An Error is shown with its name, and its stack is a separate field. */
-function describeWhy({ error, reason }: CrashReport): string {
+function describeCrash({ error, reason }: CrashReport): string {
   const isError = error instanceof Error && error.name !== 'ProcessExit' && error.name !== 'ProcessError';
   return isError ? `${error.name}: ${error.message}` : showReason(reason);
 }
@@ -156,14 +156,14 @@ function supervisorEvent(report: SupervisorReport): RuntimeEvent {
   const { id, pid } = report.child;
   return {
     code: isPlanned(report) ? 'child_stopped' : SUPERVISOR_CODES[report.context],
-    supervisor: describeWho(report.supervisor, report.registeredName),
+    supervisor: describeProcess(report.supervisor, report.registeredName),
     child: pid === undefined ? nameOf(id) : `${nameOf(id)} ${pid.toString()}`,
     reason: showReason(report.reason),
   };
 }
 
 function traceEvent({ pid, registeredName, event, message, to, state }: TraceReport): RuntimeEvent {
-  const process = describeWho(pid, registeredName);
+  const process = describeProcess(pid, registeredName);
   if (event === 'in') return { code: 'trace_in', process, term: showMessage(message) };
   if (event === 'noreply') return { code: 'trace_state', process, state: show(state) };
   return { code: 'trace_out', process, term: show(message), to: String(to), state: show(state) };
@@ -175,7 +175,7 @@ function longScheduleEvent({ thread, ended, pid, ...report }: LongScheduleReport
   return { code: 'event_loop_blocked', thread, durationMs, blockedBy: pid?.toString() ?? null };
 }
 
-function describeWho(pid: Pid, name: Atom | undefined): string {
+function describeProcess(pid: Pid, name: Atom | undefined): string {
   return name === undefined ? pid.toString() : `${name.name} ${pid.toString()}`;
 }
 

@@ -2,14 +2,14 @@
  * Starts a node's networking from the thread that started the node, and restarts it when the system thread is replaced.
  */
 import { MessageChannel } from 'node:worker_threads';
-import { createAdmission, noteCookie, type Admission } from '../admission.ts';
+import { createAdmission, setPeerCookie, type Admission } from '../admission.ts';
 import { reportOnNode } from '../channels.ts';
 import { createResolveDirectory } from '../dist/node-directory.ts';
 import { addressInName } from '../dist/port-names.ts';
 import { sleep, type TimerHandle } from '../env.ts';
 import { fromPlainError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
-import { moved, type NetworkOptions, type NodeControl } from '../thread/control.ts';
+import { transferred, type NetworkOptions, type NodeControl } from '../thread/control.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import { readPems, watchPems, type Pems } from '../transport/certificates.ts';
 import { tcpTransport } from '../transport/tcp.ts';
@@ -20,9 +20,9 @@ import { startNetwork, type StartedNetwork } from './start-network.ts';
 import type { Threads } from './threads.ts';
 
 /** The delay before a failed restart of the network is retried. */
-const AGAIN_MS = 1000;
+const RETRY_MS = 1000;
 /** How long a restart waits for reconnections. A former peer's address may now belong to a host that never answers. */
-const DIALS_MS = 5000;
+const RECONNECT_TIMEOUT_MS = 5000;
 
 interface NodeParts {
   readonly options: NodeOptions;
@@ -46,7 +46,7 @@ export class Networking {
    */
   #renewals: TimerHandle | null = null;
   /** Incremented by each restart and by `stop`, which ends the retries of an earlier restart. */
-  #turn = 0;
+  #generation = 0;
 
   constructor(node: NodeParts) {
     this.#node = node;
@@ -65,7 +65,7 @@ export class Networking {
         () => undefined,
       );
     const options = { ...given, tls: this.#tls };
-    this.port = await (threads === null ? this.#startHere(options) : this.#startThere(threads, options));
+    this.port = await (threads === null ? this.#startHere(options) : this.#startOnWorker(threads, options));
     // The cookies may have changed while the network was starting.
     const { cookies } = this.admission;
     await Promise.all(Array.from(this.#withCookies, (node) => thread.setCookie(node, cookies.get(node.name) ?? null)));
@@ -77,15 +77,15 @@ export class Networking {
    */
   async restart(dial: () => Promise<unknown>): Promise<boolean> {
     const { env, spawner, nodeName } = this.#node.thread.scheduler;
-    for (const turn = ++this.#turn; turn === this.#turn;) {
+    for (const generation = ++this.#generation; generation === this.#generation;) {
       try {
         await this.start();
-        await Promise.race([dial(), sleep(env, DIALS_MS, true)]);
+        await Promise.race([dial(), sleep(env, RECONNECT_TIMEOUT_MS, true)]);
         // Connection attempts also end when the new thread dies, which can be before its loss is reported.
-        return turn === this.#turn && !spawner.isAway(this.#node.systemThread);
+        return generation === this.#generation && !spawner.isBeingReplaced(this.#node.systemThread);
       } catch (error) {
         reportOnNode(nodeName.name, { code: 'network_restart_failed', detail: String(error) });
-        await sleep(env, AGAIN_MS, true);
+        await sleep(env, RETRY_MS, true);
       }
     }
     return false;
@@ -93,19 +93,19 @@ export class Networking {
 
   setCookie(node: Atom, cookie: string | null): Promise<void> {
     this.#withCookies.add(node);
-    noteCookie(this.admission, node.name, cookie);
+    setPeerCookie(this.admission, node.name, cookie);
     return this.#node.thread.setCookie(node, cookie);
   }
 
   /** Called when the system thread is lost or the node stops. */
   async stop(): Promise<void> {
-    this.#turn += 1;
+    this.#generation += 1;
     this.#renewals?.cancel();
     this.#renewals = null;
     await this.#own?.stop();
   }
 
-  async #startThere(threads: Threads, options: NetworkOptions): Promise<number> {
+  async #startOnWorker(threads: Threads, options: NetworkOptions): Promise<number> {
     const { resolve } = this.#node.options;
     let resolver = null;
     if (resolve !== undefined) {
@@ -114,7 +114,7 @@ export class Networking {
       resolver = port2;
     }
     const started = await threads.call(this.#node.systemThread, (control) =>
-      control.startNetwork(options, resolver === null ? null : moved(resolver)),
+      control.startNetwork(options, resolver === null ? null : transferred(resolver)),
     );
     if (started.error !== null) throw fromPlainError(started.error);
     return started.port;

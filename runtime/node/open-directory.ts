@@ -7,19 +7,19 @@ import { createResolveDirectory, type NodeDirectory, type ResolveNode } from '..
 import { createEpmdDirectory, epmdPortOf } from '../dist/epmd-directory.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import { withPortNames } from '../dist/port-names.ts';
-import { EpmdDoor } from '../dist/epmd-proxy.ts';
+import { EpmdProxy } from '../dist/epmd-proxy.ts';
 import { realEnv, type Env } from '../env.ts';
 import { runtimeError } from '../errors.ts';
 import { exposeControl, wrapControl, type EpmdOptions, type NetworkOptions } from '../thread/control.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import type { Address, Transport } from '../transport/transport.ts';
-import { doorHosts, LOOPBACK, reportUnreachable } from './reachability.ts';
+import { epmdProxyHosts, LOOPBACK, reportUnreachable } from './reachability.ts';
 
 interface ResolverControl {
   resolve(name: string): Promise<Address | null>;
 }
 
-interface Surroundings {
+interface Dependencies {
   readonly env: Env;
   readonly transport: Transport;
 }
@@ -27,7 +27,7 @@ interface Surroundings {
 /** Creates the directory for a node without a `resolve` option. `listen` determines where EPMD must be reachable. */
 export function openDirectory(
   { epmd, listen }: Pick<NetworkOptions, 'epmd' | 'listen'>,
-  { env, transport }: Surroundings,
+  { env, transport }: Dependencies,
 ): NodeDirectory {
   const atOwnPort = (name: string): Address => ({ host: parseNodeName(name)?.host ?? LOOPBACK, port: listen.port });
   return withPortNames(
@@ -38,7 +38,7 @@ export function openDirectory(
 export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, listenHost: string): NodeDirectory {
   const { host = LOOPBACK, port = epmdPortOf(process.env), embedded = true } = epmd;
   const directory = createEpmdDirectory({ env, transport, port, serve: embedded, host });
-  let door: EpmdDoor | null = null;
+  let proxy: EpmdProxy | null = null;
   let wasOutOfReach = false;
   return {
     wasOutOfReach: () => wasOutOfReach,
@@ -47,10 +47,10 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
         throw runtimeError('port_of_epmd', { port });
       const registration = await directory.register(name, nodePort, hidden);
       if (embedded && listenHost !== host) {
-        door = new EpmdDoor({ env, transport, address: { host, port } }, () =>
-          doorHosts(name, listenHost).filter((one) => one !== host),
+        proxy = new EpmdProxy({ env, transport, address: { host, port } }, () =>
+          epmdProxyHosts(name, listenHost).filter((one) => one !== host),
         );
-        await door.open();
+        await proxy.open();
       }
       const listening = { name, listenHost, port: nodePort, epmdPort: port };
       void reportUnreachable(listening, directory).then((found) => (wasOutOfReach = found));
@@ -59,7 +59,7 @@ export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, li
     lookup: (node) => directory.lookup(node),
     names: (asked) => directory.names(asked),
     async close() {
-      await door?.close();
+      await proxy?.close();
       await directory.close();
     },
   };

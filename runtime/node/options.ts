@@ -175,7 +175,7 @@ const TLS: Readonly<Record<keyof TlsOptions, true>> = {
 export function assertNodeOptions(options: NodeOptions, operation = 'LocalNode.start'): void {
   assertKnown(options, NODE_OPTIONS, operation);
   assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], operation);
-  assertPlaces(operation, options);
+  assertNetworkOptions(operation, options);
   const { name, cookie, threads = 1, env, transport } = options;
   if (!Number.isInteger(threads) || threads < 0 || threads >= THREADS_MAX) {
     throw invalidArgument(operation, 'threads', `a whole number from 0 to ${THREADS_MAX - 1}`, threads);
@@ -235,7 +235,10 @@ function assertTls(operation: string, tls: TlsOptions): void {
     throw invalidType(operation, 'tls.passphrase', 'a string', tls.passphrase);
 }
 
-function assertPlaces(operation: string, { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions): void {
+function assertNetworkOptions(
+  operation: string,
+  { listen = {}, modules = {}, epmd, tls, ...times }: NodeOptions,
+): void {
   assertKnown(listen, { host: true, port: true }, `${operation}: listen`);
   if (epmd !== false) assertKnown(epmd, EPMD, `${operation}: epmd`);
   if (tls !== undefined) assertTls(operation, tls);

@@ -18,8 +18,8 @@ const IN_PACKAGE = /^(?:quorate:\/|.*\/dist\/package\/)(.+)$/;
 export async function importModule(url: string): Promise<Readonly<Record<string, unknown>>> {
   const own = bundled?.modules[IN_PACKAGE.exec(url)?.[1] ?? ''];
   if (own !== undefined) return own();
-  const folder = import.meta.url.replace(/runtime\/node\/own-copy\.js$/, '');
-  if (isRequired && url.startsWith(folder)) {
+  const directory = import.meta.url.replace(/runtime\/node\/own-copy\.js$/, '');
+  if (isRequired && url.startsWith(directory)) {
     return createRequire(import.meta.url)(fileURLToPath(url)) as Readonly<Record<string, unknown>>;
   }
   return import(url) as Promise<Readonly<Record<string, unknown>>>;
@@ -34,7 +34,7 @@ export interface CopyChoice {
 }
 
 /** Wraps a thread's function. If this is not the application's copy, the task goes to the copy that `import` loads. */
-export function inRightCopy<Task extends CopyChoice, Result>(
+export function inApplicationCopy<Task extends CopyChoice, Result>(
   run: (task: Task) => Promise<Result>,
 ): (task: Task) => Promise<Result> {
   return async (task) => {

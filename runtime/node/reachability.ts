@@ -5,7 +5,7 @@ import { reportOnNode } from '../channels.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { parseNodeName } from '../dist/node-name.ts';
 import { nameAtom } from '../term/atom.ts';
-import { EVERYWHERE, isLoopback } from '../transport/transport.ts';
+import { WILDCARD_HOSTS, isLoopback } from '../transport/transport.ts';
 import type { NodeOptions } from './options.ts';
 
 export const LOOPBACK = '127.0.0.1';
@@ -26,8 +26,8 @@ export function defaultListenHost({ name = '', resolve }: Pick<NodeOptions, 'nam
 }
 
 /** Returns the addresses, in addition to loopback, at which other nodes look for this node's EPMD. */
-export function doorHosts(name: string, listenHost: string): readonly string[] {
-  const listening = EVERYWHERE.includes(listenHost) ? [hostOf(name), ...ownAddresses(listenHost)] : [listenHost];
+export function epmdProxyHosts(name: string, listenHost: string): readonly string[] {
+  const listening = WILDCARD_HOSTS.includes(listenHost) ? [hostOf(name), ...ownAddresses(listenHost)] : [listenHost];
   return [...new Set(listening)].filter((host) => host !== 'localhost');
 }
 

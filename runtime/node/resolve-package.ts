@@ -23,12 +23,12 @@ export function resolvePackage(specifier: string, from: string): string | undefi
   const [, name, subpath = ''] = SPECIFIER.exec(specifier) ?? [];
   if (name === undefined || !from.startsWith('file:')) return undefined;
   const require = createRequire(from);
-  for (const folder of candidates(require, specifier, name, fileURLToPath(from))) {
-    const found = readPackage(folder);
+  for (const directory of candidates(require, specifier, name, fileURLToPath(from))) {
+    const found = readPackage(directory);
     if (found === undefined) continue;
     if (found.exports === undefined || found.exports === null) return resolvePlain(require, specifier);
     const target = resolveExports(found.exports, `.${subpath}`);
-    return target === undefined ? undefined : pathToFileURL(join(folder, target)).href;
+    return target === undefined ? undefined : pathToFileURL(join(directory, target)).href;
   }
   return undefined;
 }
@@ -36,17 +36,17 @@ export function resolvePackage(specifier: string, from: string): string | undefi
 /** Lists the directories to search: the application's own package if it has that name, then installed packages. */
 function candidates(require: NodeJS.Require, specifier: string, name: string, from: string): string[] {
   const places = (require.resolve.paths(specifier) ?? []).map((modules) => join(modules, name));
-  for (let folder = from; folder !== dirname(folder); folder = dirname(folder)) {
-    const own = readPackage(folder);
+  for (let directory = from; directory !== dirname(directory); directory = dirname(directory)) {
+    const own = readPackage(directory);
     if (own === undefined) continue;
-    return own.name === name && own.exports !== undefined ? [folder, ...places] : places;
+    return own.name === name && own.exports !== undefined ? [directory, ...places] : places;
   }
   return places;
 }
 
-function readPackage(folder: string): PackageFile | undefined {
+function readPackage(directory: string): PackageFile | undefined {
   try {
-    return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as PackageFile;
+    return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as PackageFile;
   } catch {
     return undefined;
   }

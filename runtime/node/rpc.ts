@@ -98,7 +98,7 @@ async function rex(self: Self, modules: ModuleTable): Promise<void> {
       if (call !== null && isTagged(request, BLOCK_CALL, 5)) await untilEnded(self, call);
     } else if (label === GEN_CAST && isTagged(from, CAST, 5)) {
       serve(self, modules, from, () => undefined);
-    } else if (isPid(label) && message.length === 2) serveOld(self, modules, label, from);
+    } else if (isPid(label) && message.length === 2) serveLegacy(self, modules, label, from);
   }
 }
 
@@ -109,14 +109,14 @@ function untilEnded(self: Self, pid: Pid): Promise<unknown> {
 }
 
 /** Serves the legacy format `{From, Request}`. Calls are answered with `{rex, Result}`. */
-function serveOld(self: Self, modules: ModuleTable, from: Pid, request: unknown): void {
+function serveLegacy(self: Self, modules: ModuleTable, from: Pid, request: unknown): void {
   if (request === FEATURES_REQUEST) self.send(from, tuple3(FEATURES_REPLY, self.nodeAtom, [ERPC]));
-  else if (isTagged(request, SBCAST, 3)) passOn(self, from, request[1], request[2]);
+  else if (isTagged(request, SBCAST, 3)) serveBroadcast(self, from, request[1], request[2]);
   else serve(self, modules, request, (other, answer) => other.send(from, tuple2(REX, answer)));
 }
 
 /** Serves `rpc:sbcast`. */
-function passOn(self: Self, from: Pid, name: unknown, message: unknown): void {
+function serveBroadcast(self: Self, from: Pid, name: unknown, message: unknown): void {
   const pid = isAtom(name) ? self.whereis(name) : undefined;
   if (pid !== undefined) self.send(pid, message);
   self.send(from, tuple3(REX, self.nodeAtom, pid === undefined ? tuple2(NONEXISTING_NAME, name) : self.nodeAtom));

@@ -4,18 +4,18 @@
  */
 import { distChannel, reportOnNode } from '../channels.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
-import { readForeign, type PendingSignal } from '../codec/control.ts';
+import { readRemoteSignal, type PendingSignal } from '../codec/control.ts';
 import { flagBit } from '../codec/flags.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import type { Distribution, PeerInfo } from '../dist/distribution-types.ts';
 import { startDistribution } from '../dist/distribution.ts';
-import { isOurKind } from '../dist/handshake-messages.ts';
+import { isQuorateNode } from '../dist/handshake-messages.ts';
 import type { NodeDirectory } from '../dist/node-directory.ts';
 import { isTransientName } from '../dist/port-names.ts';
 import type { Env } from '../env.ts';
 import { toPlainError } from '../errors.ts';
 import { dispatchForeign } from '../process/dispatch.ts';
-import { ELSEWHERE, GONE, type Unreachable } from '../process/remote-delivery.ts';
+import { OTHER_NODE, OLD_INCARNATION, type Unreachable } from '../process/remote-delivery.ts';
 import type { Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { refThread } from '../term/ref.ts';
@@ -29,7 +29,7 @@ import { startNetKernel } from './net-kernel.ts';
 /** The events that are reported to the thread that started the node. */
 type NetworkEvents = Omit<NodeControl, 'report'>;
 
-interface Surroundings {
+interface Dependencies {
   /** It is closed when the network stops or fails to start. */
   readonly directory: NodeDirectory;
   readonly env: Env;
@@ -44,13 +44,13 @@ export interface StartedNetwork {
 export async function startNetwork(
   thread: NodeThread,
   { nodeName: _, epmd: _epmd, tls, limits, keepFloats, ...options }: NetworkOptions,
-  { directory, env, transport }: Surroundings,
+  { directory, env, transport }: Dependencies,
   events: NetworkEvents,
 ): Promise<StartedNetwork> {
   const { scheduler } = thread;
   const pid = (found: Pid): Pid => scheduler.canonical(found);
   const decodes = new Map<number, DecodeOptions>();
-  const absences = new Absences(env);
+  const failures = new ConnectionFailures(env);
   const { name } = scheduler.nodeName;
   const dist = await startDistribution({
     ...options,
@@ -63,11 +63,11 @@ export async function startNetwork(
       onSignal(thread, decodes.get(peer.connectionId) as DecodeOptions, peer, pending, payload),
     onUp(peer) {
       // A quorate node encodes whole numbers as integers, so a whole-number float from it was a `Float`.
-      decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isOurKind(peer), atoms: peer.atoms });
-      absences.onTried(peer.node.name, null);
+      decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isQuorateNode(peer), atoms: peer.atoms });
+      failures.onTried(peer.node.name, null);
       thread.onConnected(peer.node, (peer.flags & flagBit('SPAWN')) !== 0n);
       thread.mesh.flush(); // Flush first, so that a listener of the event finds the node in `nodes()`.
-      events.nodeUp(peer.node.name, peer.hidden, isOurKind(peer));
+      events.nodeUp(peer.node.name, peer.hidden, isQuorateNode(peer));
     },
     onDown(peer, reason) {
       decodes.delete(peer.connectionId);
@@ -76,14 +76,14 @@ export async function startNetwork(
       events.nodeDown(peer.node.name, reason);
     },
     onUnreachable(node, reason) {
-      absences.onTried(node.name, reason);
+      failures.onTried(node.name, reason);
       thread.onNodeLost(node);
       events.unreachable(node.name, reason);
     },
     onError(error) {
       const { code, message, details } = error;
       const peer = String(details['peer']);
-      absences.onError(peer, code);
+      failures.onError(peer, code);
       // A peer that stops during the handshake looks like one that rejects the cookie, and transient peers stop in
       // every reload. If the cookies do differ, the peer logs it.
       const hasProbablyStopped = details['rejectedBy'] === 'peer' && isTransientName(peer);
@@ -94,7 +94,7 @@ export async function startNetwork(
     await directory.close();
     throw error;
   });
-  thread.network = createNetwork(dist, absences, events, () =>
+  thread.network = createNetwork(dist, failures, events, () =>
     directory.wasOutOfReach?.() ? [[name, 'out_of_reach']] : [],
   );
   startNetKernel(scheduler);
@@ -109,11 +109,16 @@ export async function startNetwork(
 }
 
 /** `own` reports why other nodes cannot reach this node. */
-function createNetwork(dist: Distribution, absences: Absences, events: NetworkEvents, own: () => Unreachable): Network {
+function createNetwork(
+  dist: Distribution,
+  failures: ConnectionFailures,
+  events: NetworkEvents,
+  own: () => Unreachable,
+): Network {
   return {
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
-    hurry: (node) => dist.hurry(node),
+    flush: (node) => dist.flush(node),
     isBusy: (node) => dist.isBusy(node),
     drained: (node) => dist.drained(node),
     watch: (node) => void dist.connect(node),
@@ -125,9 +130,9 @@ function createNetwork(dist: Distribution, absences: Absences, events: NetworkEv
     queuedBytes: () => dist.queuedBytes(),
     reserveNames(names) {
       dist.reserve(names);
-      const texts = names.map(({ name }) => name);
-      if (absences.reserve(texts)) events.reserved(texts);
-      return [...absences.reasons(), ...own()];
+      const strings = names.map(({ name }) => name);
+      if (failures.reserve(strings)) events.reserved(strings);
+      return [...failures.reasons(), ...own()];
     },
   };
 }
@@ -148,19 +153,19 @@ function onSignal(
     return;
   }
   const reader = payload && new TermReader(payload, 0, payload.length, decode);
-  dispatchForeign(scheduler, reader === null ? signal : readForeign(pending, reader), peer.node);
+  dispatchForeign(scheduler, reader === null ? signal : readRemoteSignal(pending, reader), peer.node);
 }
 
 /**
  * Returns the thread that a signal is for. If the receiver does not exist, this is the system thread, because the
  * signal may still need a reply.
  */
-function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: Signal): number {
+function threadFor({ scheduler, remoteRelations }: NodeThread, node: Atom, signal: Signal): number {
   // The name may have moved, so find the monitor by its reference. Monitors on thread 0 are not tracked.
   if (signal.kind === 'demonitor' && !isPid(signal.to))
     return scheduler.relations.hasMonitorByName(signal.ref)
       ? scheduler.thread
-      : (farRelations.threadOf(node, signal) ?? 0);
+      : (remoteRelations.threadOf(node, signal) ?? 0);
   if (signal.kind === 'sendAlias') {
     const { alias } = signal;
     return scheduler.isOwnNode(alias.nodeAtom, alias.creation) ? refThread(alias) : scheduler.thread;
@@ -171,24 +176,24 @@ function threadFor({ scheduler, farRelations }: NodeThread, node: Atom, signal: 
   const pid = isPid(to) ? to : scheduler.whereis(to);
   if (pid === undefined) return scheduler.thread;
   const place = scheduler.locate(pid);
-  return place === ELSEWHERE || place === GONE ? scheduler.thread : place;
+  return place === OTHER_NODE || place === OLD_INCARNATION ? scheduler.thread : place;
 }
 
 /** How long a duplicate name is reported. Two nodes with the same name displace each other much more often. */
-const TWINS_MS = 15_000;
+const DUPLICATE_NAME_MS = 15_000;
 /** How long a wrong cookie is reported. A cluster member that is refused retries within 2 seconds. */
 const REFUSED_MS = 5000;
 
 interface Known {
   /** Why the last connection attempt failed, or null. */
   reason: string | null;
-  twinAtMs: number;
+  duplicateAtMs: number;
   /** When the node last connected with a wrong cookie. For a node behind NAT, this is the only sign that it runs. */
   refusedAtMs: number;
 }
 
 /** Records why each node whose name is reserved for quorate nodes is not connected. */
-class Absences {
+class ConnectionFailures {
   readonly #env: Env;
   readonly #known: Map<string, Known> = new Map();
 
@@ -201,7 +206,8 @@ class Absences {
     const isSame = names.length === this.#known.size && names.every((name) => this.#known.has(name));
     for (const name of this.#known.keys()) if (!names.includes(name)) this.#known.delete(name);
     for (const name of names)
-      if (!this.#known.has(name)) this.#known.set(name, { reason: null, twinAtMs: -Infinity, refusedAtMs: -Infinity });
+      if (!this.#known.has(name))
+        this.#known.set(name, { reason: null, duplicateAtMs: -Infinity, refusedAtMs: -Infinity });
     return !isSame;
   }
 
@@ -217,14 +223,14 @@ class Absences {
   onError(name: string, code: string): void {
     const known = this.#known.get(name);
     if (known === undefined) return;
-    if (code === 'name_twice') known.twinAtMs = this.#env.now();
+    if (code === 'name_twice') known.duplicateAtMs = this.#env.now();
     if (code === 'bad_cookie' && known.reason !== code) known.refusedAtMs = this.#env.now();
   }
 
   reasons(): Unreachable {
     const now = this.#env.now();
-    return [...this.#known].flatMap(([name, { reason, twinAtMs, refusedAtMs }]): Unreachable => {
-      if (now - twinAtMs < TWINS_MS) return [[name, 'name_twice']];
+    return [...this.#known].flatMap(([name, { reason, duplicateAtMs, refusedAtMs }]): Unreachable => {
+      if (now - duplicateAtMs < DUPLICATE_NAME_MS) return [[name, 'name_twice']];
       if (now - refusedAtMs < REFUSED_MS) return [[name, 'dials_with_bad_cookie']];
       return reason === null ? [] : [[name, reason]];
     });

@@ -12,10 +12,10 @@ import { nameAtom } from '../term/atom.ts';
 import { describeValue } from '../term/describe-value.ts';
 import { Exit } from '../term/exit-reason.ts';
 import {
-  catchingUp,
-  ENDED_IN_ORDER,
+  createCatchUp,
+  ENDED_NORMALLY,
   exposeControl,
-  moved,
+  transferred,
   wrapControl,
   type NodeControl,
   type ThreadControl,
@@ -24,13 +24,13 @@ import {
 } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import { forwardReports } from '../thread/reports.ts';
-import { startBeating } from '../thread/watchdog.ts';
+import { startHeartbeat } from '../thread/watchdog.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import { setDefaultScheduler } from './default.ts';
 import { createModuleLoader, loadUrl } from './load-module.ts';
 import { runOffloaded, type OffloadTask } from './offloading.ts';
 import { createDirectory } from './open-directory.ts';
-import { inRightCopy } from './own-copy.ts';
+import { inApplicationCopy } from './own-copy.ts';
 import { startNetwork, type StartedNetwork } from './start-network.ts';
 import { processList, statsOf } from './thread-stats.ts';
 import { registerTsx } from './tsx.ts';
@@ -56,17 +56,18 @@ export type EntryTask = ThreadTask | OffloadTask;
  * application's main file if the code for the main thread is guarded by `isMainThread`.
  */
 export function createThreadEntry({ modules = {} }: ThreadEntryOptions = {}): (task: EntryTask) => Promise<unknown> {
-  return inRightCopy<EntryTask, unknown>((task) => {
+  return inApplicationCopy<EntryTask, unknown>((task) => {
     flattenUncaught();
     guardExit();
     return 'exported' in task ? runOffloaded(task, modules) : runThread(task, modules);
   });
 }
 
-async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_IN_ORDER> {
+async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof ENDED_NORMALLY> {
   const nodeControl = wrapControl<WorkerControl>(task.control);
-  shareIoThread((port) => nodeControl.connectIo(moved(port)));
-  const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, beatMs, isolated } = task;
+  shareIoThread((port) => nodeControl.connectIo(transferred(port)));
+  const { creation, systemThread, implicitSelf, tables, names, workers, placement, vitals, heartbeatMs, isolated } =
+    task;
   const thread = new NodeThread({
     nodeName: nameAtom(task.nodeName),
     creation,
@@ -80,7 +81,7 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
     placement,
     vitals,
     modules,
-    catchUp: catchingUp(task),
+    catchUp: createCatchUp(task),
     load: createModuleLoader(task.resolveFrom),
     ...(task.atomsMax === undefined ? {} : { atomsMax: task.atomsMax }),
   });
@@ -91,21 +92,21 @@ async function runThread(task: ThreadTask, modules: ModuleTable): Promise<typeof
   aroundExit(() => void nodeControl.exits().catch(() => undefined));
   // Messages are accepted only after the preload. The control API is exposed at once, because comlink drops calls that
   // arrive earlier.
-  const unloaded = preload(task.preload).then((failed) => {
+  const preloadError = preload(task.preload).then((failed) => {
     for (const [other, port] of task.ports) thread.mesh.attach(other, port);
     return failed;
   });
   const stopForwarding = forwardReports((kind, report) => void nodeControl.report(kind, report).catch(() => undefined));
   const stopped = new AbortController();
   if (isolated) endWithProcesses(scheduler, stopped);
-  const stopBeating = startBeating(realEnv, vitals, task.thread, beatMs, () => scheduler.processCount);
-  exposeControl(createControl(thread, nodeControl, stopped, unloaded), task.control);
+  const stopHeartbeat = startHeartbeat(realEnv, vitals, task.thread, heartbeatMs, () => scheduler.processCount);
+  exposeControl(createControl(thread, nodeControl, stopped, preloadError), task.control);
   await once(stopped.signal, 'abort');
-  stopBeating();
+  stopHeartbeat();
   stopForwarding();
   thread.mesh.close();
   task.control.close();
-  return ENDED_IN_ORDER;
+  return ENDED_NORMALLY;
 }
 
 /** Loads the modules in order. Resolves to the first error, or to null. */
@@ -136,15 +137,15 @@ function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void 
     for (const { duty } of scheduler.processes()) if (duty !== 'servant') return false;
     return true;
   };
-  const isLeft = (): boolean => scheduler.spawner.isIdle && isEmpty();
-  const unused = realEnv.setTimer(UNUSED_MS, () => isLeft() && stopped.abort(), true);
+  const isIdle = (): boolean => scheduler.spawner.isIdle && isEmpty();
+  const unused = realEnv.setTimer(UNUSED_MS, () => isIdle() && stopped.abort(), true);
   scheduler.onLessWork = (last) => {
-    if (!scheduler.spawner.wasAsked || !isEmpty()) return;
+    if (!scheduler.spawner.hasReceivedRequest || !isEmpty()) return;
     // A message that arrived just before the exit may have resumed the process's code, which no `kill` can reach now.
-    if (last?.isCutShort === true) scheduler.outside.enforceKill(last.pid, Infinity, AFTER_END_MS);
+    if (last?.isInterrupted === true) scheduler.outside.enforceKill(last.pid, Infinity, AFTER_END_MS);
     unused.cancel();
     // Yield first, so that the exit signals of the last process are sent.
-    realEnv.yieldTurn(() => isLeft() && stopped.abort());
+    realEnv.yieldTurn(() => isIdle() && stopped.abort());
   };
 }
 
@@ -152,16 +153,16 @@ function createControl(
   thread: NodeThread,
   node: ReturnType<typeof wrapControl<NodeControl>>,
   stopped: AbortController,
-  unloaded: Promise<PlainError | null>,
+  preloadError: Promise<PlainError | null>,
 ): ThreadControl {
   const { scheduler } = thread;
   let network: StartedNetwork | null = null;
   let isLoaded = false;
-  void unloaded.then(() => (isLoaded = true));
+  void preloadError.then(() => (isLoaded = true));
   const whenLoaded = async (work: () => void | Promise<void>): Promise<void> =>
-    isLoaded ? work() : unloaded.then(work);
+    isLoaded ? work() : preloadError.then(work);
   return {
-    ready: () => unloaded,
+    ready: () => preloadError,
     // Attach after the initial ports, some of which may belong to threads that have since been replaced.
     attach: (other, port, table) => whenLoaded(() => thread.attach(other, port, table)),
     threadLost: (other, reason) => whenLoaded(() => thread.threadLost(other, decodeOwn(reason))),
@@ -188,7 +189,7 @@ function createControl(
 
 type Emit = (event: string, ...args: unknown[]) => boolean;
 
-const duties: (() => void)[] = [];
+const exitHooks: (() => void)[] = [];
 const guards: WeakSet<Emit> = new WeakSet();
 
 /** Catches errors from this thread's exit listeners. Such an error would leave the thread with timers but no I/O. */
@@ -209,7 +210,7 @@ function guardExit(): void {
 function guarded(emit: Emit): Emit {
   const guard: Emit = (event, ...args) => {
     if (event !== 'exit') return emit.call(process, event, ...args);
-    for (const duty of duties) duty();
+    for (const duty of exitHooks) duty();
     try {
       return emit.call(process, event, ...args);
     } catch (error) {
@@ -219,7 +220,7 @@ function guarded(emit: Emit): Emit {
       );
       return true; // The exit, not this error, is why the thread ends.
     } finally {
-      for (const duty of duties) duty();
+      for (const duty of exitHooks) duty();
     }
   };
   guards.add(guard);
@@ -228,7 +229,7 @@ function guarded(emit: Emit): Emit {
 
 /** Runs a hook before the exit listeners, which may hang, and again after them, as they may have sent messages. */
 function aroundExit(duty: () => void): void {
-  duties.push(duty);
+  exitHooks.push(duty);
 }
 
 // Converts uncaught errors to strings before they leave a worker thread. Node.js would copy everything attached to the
@@ -236,7 +237,7 @@ function aroundExit(duty: () => void): void {
 
 const FIELDS = ['name', 'message', 'stack', 'code', 'cause', 'errors'] as const;
 /** The maximum number of nested errors that are kept from `cause` and `errors`. */
-const WITHIN_MAX = 16;
+const NESTED_ERRORS_MAX = 16;
 
 /** Installs the conversion for this thread. The application's handlers still receive the original error. */
 function flattenUncaught(): void {
@@ -278,14 +279,16 @@ function flatten(thrown: unknown, seen: Set<unknown> = new Set()): Error {
   const flat = new Error(describeValue(thrown));
   flat.stack = flat.message;
   const within = (inner: unknown): Error | string =>
-    inner instanceof Error && !seen.has(inner) && seen.size <= WITHIN_MAX ? flatten(inner, seen) : describeValue(inner);
+    inner instanceof Error && !seen.has(inner) && seen.size <= NESTED_ERRORS_MAX
+      ? flatten(inner, seen)
+      : describeValue(inner);
   for (const field of FIELDS) {
     try {
       const value = (thrown as Readonly<Record<string, unknown>>)[field];
       if (typeof value === 'string') Object.assign(flat, { [field]: value });
       else if (field === 'cause' && value !== undefined) flat.cause = within(value);
       else if (field === 'errors' && Array.isArray(value))
-        Object.assign(flat, { errors: value.slice(0, WITHIN_MAX).map(within) });
+        Object.assign(flat, { errors: value.slice(0, NESTED_ERRORS_MAX).map(within) });
     } catch {
       // A getter of the thrown object failed, so the field is skipped.
     }

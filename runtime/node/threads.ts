@@ -20,7 +20,7 @@ import { makePid, pidThread, THREADS_MAX, type Pid } from '../term/pid.ts';
 import { isTagged } from '../term/tuple.ts';
 import {
   exposeControl,
-  moved,
+  transferred,
   wrapControl,
   type NodeControl,
   type Remote,
@@ -59,26 +59,26 @@ interface ThreadsOptions {
 }
 
 /** How long to wait for other threads to acknowledge a control call, such as a lost or new thread. */
-const PATIENCE_MS = 2000;
+const CONTROL_TIMEOUT_MS = 2000;
 /** Listing processes has a longer timeout, because a thread may have a million of them. */
-const LIST_MS = 15_000;
+const LIST_TIMEOUT_MS = 15_000;
 /** How long to wait for threads to end. A thread that is blocked in a system call cannot be terminated. */
-const END_MS = 10_000;
+const END_TIMEOUT_MS = 10_000;
 /** How long an isolated process has to act on `kill` before its thread is terminated. */
 const KILL_GRACE_MS = 50;
 /** How long the leftover code of a killed process may block its thread before the thread is terminated. */
 const KILLED_STUCK_MS = 500;
 /** The delay before a failed thread start is retried. */
-const AGAIN_MS = 1000;
+const RETRY_MS = 1000;
 /** The number of heartbeats that a thread sends within `longScheduleMs`. */
-const BEATS_PER_THRESHOLD = 2;
+const HEARTBEATS_PER_THRESHOLD = 2;
 /** The longest heartbeat interval. Health probes and shutdown use heartbeats too, whatever `longScheduleMs` is. */
-const BEAT_MS_MAX = 250;
+const HEARTBEAT_MS_MAX = 250;
 
 /** Waits for threads that were asked to end. On timeout, it logs `thread_stuck` and returns. */
 export async function awaitThreadEnd(node: string, ended: Promise<unknown>): Promise<void> {
-  if (await isDoneWithin(realEnv, ended, END_MS)) return;
-  reportOnNode(node, { code: 'thread_stuck', timeoutMs: END_MS });
+  if (await isDoneWithin(realEnv, ended, END_TIMEOUT_MS)) return;
+  reportOnNode(node, { code: 'thread_stuck', timeoutMs: END_TIMEOUT_MS });
 }
 
 export class Threads {
@@ -86,7 +86,7 @@ export class Threads {
   readonly #tables: SharedArrayBuffer[];
   readonly #names: SharedArrayBuffer = createSharedNames();
   readonly #vitals: SharedArrayBuffer = createVitals(THREADS_MAX);
-  readonly #unheard = new Int32Array(new SharedArrayBuffer(4));
+  readonly #unannouncedJoins = new Int32Array(new SharedArrayBuffer(4));
   readonly #pool: ThreadPool;
   /** The pools of isolated processes. Each has one thread. */
   readonly #pools = new Map<number, ThreadPool>();
@@ -94,7 +94,7 @@ export class Threads {
   readonly #controls = new Map<number, Remote<ThreadControl>>();
   readonly #controlPorts = new Map<number, MessagePort>();
   readonly #ioAccess = new Map<number, IoAccess>();
-  readonly #beatMs: number;
+  readonly #heartbeatMs: number;
   #watcher: ThreadWatcher | null = null;
   #own: NodeThread | null = null;
   /** The replacement threads that are not ready yet. */
@@ -103,7 +103,10 @@ export class Threads {
 
   constructor(options: ThreadsOptions) {
     this.#options = options;
-    this.#beatMs = Math.max(1, Math.min(BEAT_MS_MAX, Math.ceil(options.longScheduleMs / BEATS_PER_THRESHOLD)));
+    this.#heartbeatMs = Math.max(
+      1,
+      Math.min(HEARTBEAT_MS_MAX, Math.ceil(options.longScheduleMs / HEARTBEATS_PER_THRESHOLD)),
+    );
     this.#tables = Array.from({ length: options.count + 1 }, createSharedTable);
     this.#pool = new ThreadPool({
       open: options.open,
@@ -125,7 +128,7 @@ export class Threads {
       env: own.scheduler.env,
       vitals: this.#vitals,
       thread: own.scheduler.thread,
-      everyMs: this.#beatMs,
+      everyMs: this.#heartbeatMs,
       thresholdMs: this.#options.longScheduleMs,
       onLongSchedule: (found) => this.#options.onLongSchedule(found, this.#runningOn(found)),
     });
@@ -146,23 +149,23 @@ export class Threads {
 
   async stats(): Promise<readonly ThreadStats[]> {
     const own = this.#own === null ? [] : [statsOf(this.#own)];
-    const others = await this.#askAll((control) => control.stats(), PATIENCE_MS);
+    const others = await this.#askAll((control) => control.stats(), CONTROL_TIMEOUT_MS);
     return [...own, ...others].sort((a, b) => a.thread - b.thread);
   }
 
   async processes(): Promise<ProcessInfo[]> {
     const own = this.#own === null ? [] : processList(this.#own.scheduler);
-    const others = await this.#askAll((control) => control.processes(), LIST_MS);
+    const others = await this.#askAll((control) => control.processes(), LIST_TIMEOUT_MS);
     return [...own, ...others.flatMap((bytes) => decodeOwn(bytes) as ProcessInfo[])];
   }
 
   /** Calls all worker threads. Threads that are blocked, end or time out are omitted from the result. */
-  async #askAll<T>(ask: (control: Remote<ThreadControl>) => Promise<T>, patienceMs: number): Promise<T[]> {
-    const going = [...this.#controls.keys()].filter((thread) => !this.#isStuck(thread));
-    const told = going.map((): T[] => []);
-    const asked = going.map(async (thread, i) => told[i]?.push(await this.call(thread, ask)));
-    await this.#withPatience(Promise.allSettled(asked), patienceMs);
-    return told.flat();
+  async #askAll<T>(ask: (control: Remote<ThreadControl>) => Promise<T>, timeoutMs: number): Promise<T[]> {
+    const responsive = [...this.#controls.keys()].filter((thread) => !this.#isStuck(thread));
+    const replies = responsive.map((): T[] => []);
+    const asked = responsive.map(async (thread, i) => replies[i]?.push(await this.call(thread, ask)));
+    await this.#withTimeout(Promise.allSettled(asked), timeoutMs);
+    return replies.flat();
   }
 
   silentMs(thread: number): number {
@@ -170,7 +173,7 @@ export class Threads {
   }
 
   #isStuck(thread: number): boolean {
-    return this.silentMs(thread) >= PATIENCE_MS;
+    return this.silentMs(thread) >= CONTROL_TIMEOUT_MS;
   }
 
   async stop(): Promise<void> {
@@ -180,7 +183,7 @@ export class Threads {
     for (const thread of threads) this.#poolOf(thread).expectEnd(thread);
     const stopped = threads.map((thread) => this.call(thread, (control) => control.stop()));
     // A blocked thread does not reply. Destroying the pools terminates it.
-    await this.#withPatience(Promise.allSettled(stopped));
+    await this.#withTimeout(Promise.allSettled(stopped));
     this.#own?.mesh.close();
     const destroyed = [this.#pool, ...this.#pools.values()].map((pool) => pool.destroy());
     await awaitThreadEnd(this.#options.nodeName.name, Promise.all(destroyed));
@@ -229,15 +232,15 @@ export class Threads {
 
   async #onIsolatedEnd(thread: number, pool: ThreadPool, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
-    const orderly = error === undefined;
-    const told = this.#tellLoss(thread, orderly ? Exit.noproc : reason);
-    await this.#withPatience(told);
+    const isNormal = error === undefined;
+    const replies = this.#notifyLoss(thread, isNormal ? Exit.noproc : reason);
+    await this.#withTimeout(replies);
     this.#pools.delete(thread);
     await pool.destroy();
     // Reuse the number only after every thread knows of the loss. Otherwise one could mistake the new thread for the
     // old.
-    void told.then(() => this.#freeNumbers.push(thread));
-    if (!orderly) this.#report(thread, reason, error);
+    void replies.then(() => this.#freeNumbers.push(thread));
+    if (!isNormal) this.#report(thread, reason, error);
   }
 
   /** Logs the loss of a thread, because its processes cannot report it and may have no links or monitors. */
@@ -306,48 +309,50 @@ export class Threads {
       resolveFrom,
       preload,
       vitals: this.#vitals,
-      beatMs: this.#beatMs,
+      heartbeatMs: this.#heartbeatMs,
       tables: this.#tables,
       names: this.#names,
       ...(atomsMax === undefined ? {} : { atomsMax }),
       control,
-      unheard: this.#unheard,
+      unannouncedJoins: this.#unannouncedJoins,
       ports,
     });
     const joined = joins.flatMap(([other, port]) => {
-      const attached = this.call(other, (remote) => remote.attach(thread, moved(port), table)).catch(() => undefined);
+      const attached = this.call(other, (remote) => remote.attach(thread, transferred(port), table)).catch(
+        () => undefined,
+      );
       return this.#isStuck(other) ? [] : attached;
     });
     const ready = this.call(thread, (remote) => remote.ready());
-    const [unloaded, allTold] = await Promise.all([ready, this.#withPatience(Promise.all(joined))]);
-    if (unloaded !== null) throw fromPlainError(unloaded);
-    if (!allTold || joined.length < joins.length) Atomics.add(this.#unheard, 0, 1);
+    const [preloadError, allAttached] = await Promise.all([ready, this.#withTimeout(Promise.all(joined))]);
+    if (preloadError !== null) throw fromPlainError(preloadError);
+    if (!allAttached || joined.length < joins.length) Atomics.add(this.#unannouncedJoins, 0, 1);
     this.#watcher?.add(thread);
   }
 
   /** Notifies all threads of a lost thread. Resolves when every link and monitor to its processes has fired. */
-  #tellLoss(thread: number, reason: unknown): Promise<unknown> {
+  #notifyLoss(thread: number, reason: unknown): Promise<unknown> {
     this.#ioAccess.get(thread)?.revoke();
     this.#watcher?.remove(thread);
     this.#controls.delete(thread);
     this.#controlPorts.get(thread)?.close();
     clearSharedTable(this.#tables[thread] as SharedArrayBuffer);
     const bytes = encodeTerm(reason);
-    const told = [...this.#controls.keys()].map((other) =>
+    const replies = [...this.#controls.keys()].map((other) =>
       this.call(other, (control) => control.threadLost(thread, bytes)),
     );
-    return Promise.allSettled([...told, this.#own?.threadLost(thread, reason)]);
+    return Promise.allSettled([...replies, this.#own?.threadLost(thread, reason)]);
   }
 
   /** Resolves to true if `work` settles within the timeout. */
-  #withPatience(work: Promise<unknown>, patienceMs: number = PATIENCE_MS): Promise<boolean> {
-    return isDoneWithin(this.#own?.scheduler.env ?? realEnv, work, patienceMs);
+  #withTimeout(work: Promise<unknown>, timeoutMs: number = CONTROL_TIMEOUT_MS): Promise<boolean> {
+    return isDoneWithin(this.#own?.scheduler.env ?? realEnv, work, timeoutMs);
   }
 
   async #onLost(thread: number, reason: unknown, error: unknown): Promise<void> {
     if (this.#stopping) return;
-    await this.#withPatience(this.#tellLoss(thread, reason));
-    if (this.#unready.has(thread)) await sleep(realEnv, AGAIN_MS);
+    await this.#withTimeout(this.#notifyLoss(thread, reason));
+    if (this.#unready.has(thread)) await sleep(realEnv, RETRY_MS);
     else this.#report(thread, reason, error);
     if (this.#stopping) return;
     this.#unready.add(thread);
@@ -364,7 +369,7 @@ export class Threads {
 }
 
 /** The start timeout of a thread. It allows for loading modules on a busy machine. */
-const START_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 /** The time after which a slow start is logged. */
 const SLOW_START_MS = 10_000;
 
@@ -392,7 +397,7 @@ async function readyInTime(
     }),
   );
   let isLate = false;
-  const timer = realEnv.setTimer(START_MS, () => {
+  const timer = realEnv.setTimer(START_TIMEOUT_MS, () => {
     isLate = true;
     kill();
   });
@@ -400,7 +405,7 @@ async function readyInTime(
     await launched;
   } catch (error) {
     if (!isLate) throw error;
-    throw runtimeError('thread_start_timeout', { thread, timeoutMs: START_MS, modules });
+    throw runtimeError('thread_start_timeout', { thread, timeoutMs: START_TIMEOUT_MS, modules });
   } finally {
     slow.cancel();
     timer.cancel();

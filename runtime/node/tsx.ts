@@ -21,8 +21,8 @@ export function registerTsx(): Promise<void> {
 
 async function register(): Promise<void> {
   if (isMainThread || 'registerHooks' in module) return;
-  const words = [...process.execArgv, ...(process.env['NODE_OPTIONS'] ?? '').split(/\s+/)];
-  const found = findTsx(words);
+  const nodeOptions = [...process.execArgv, ...(process.env['NODE_OPTIONS'] ?? '').split(/\s+/)];
+  const found = findTsx(nodeOptions);
   if (found === null) return;
   const tsx = (await import(found)) as { register(): unknown };
   tsx.register();
@@ -32,8 +32,8 @@ async function register(): Promise<void> {
 function findTsx(options: readonly string[]): string | null {
   for (const option of options) {
     const value = option.replace(/^--(import|loader|experimental-loader)=/, '');
-    const [folder] = LOADER.exec(value) ?? [];
-    if (folder !== undefined) return `${folder}esm/api/index.mjs`;
+    const [directory] = LOADER.exec(value) ?? [];
+    if (directory !== undefined) return `${directory}esm/api/index.mjs`;
     if (value === 'tsx' || value === 'tsx/esm') {
       return resolvePackage('tsx/esm/api', pathToFileURL(`${process.cwd()}/`).href) ?? null;
     }

@@ -16,19 +16,19 @@ import { runtimeError } from '../errors.ts';
 import { importPiscina } from '../imports.ts';
 import type { OpenWorkers, Workers, WorkersOptions } from '../thread/pool.ts';
 import { bundled } from './bundled.ts';
-import { assertFreeHandles } from './file-descriptors.ts';
+import { assertFreeDescriptors } from './file-descriptors.ts';
 
 /** The `workerData` that marks a thread as started by a node. Every copy of the library can read it. */
-const OF_NODE = { isOfQuorate: true } as const;
+const NODE_THREAD_MARKER = { isOfQuorate: true } as const;
 
 /** @throws `badarg` in a node's worker thread, where an application module would otherwise start a second node */
 export function assertOwnThread(): void {
-  if ((workerData as Partial<typeof OF_NODE> | null)?.isOfQuorate !== true) return;
+  if ((workerData as Partial<typeof NODE_THREAD_MARKER> | null)?.isOfQuorate !== true) return;
   throw runtimeError('start_in_worker', {});
 }
 
 export async function loadWorkers(): Promise<OpenWorkers> {
-  assertFreeHandles('Cannot start a thread');
+  assertFreeDescriptors('Cannot start a thread');
   if (bundled !== null) {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);
@@ -48,7 +48,7 @@ export async function loadWorkers(): Promise<OpenWorkers> {
       // The default lets an idle worker sleep in Atomics.wait, where its timers and ports stop.
       atomics: 'disabled',
       recordTiming: false,
-      workerData: OF_NODE,
+      workerData: NODE_THREAD_MARKER,
       ...limitHeap(memoryLimitMb),
     });
     // Otherwise piscina replaces a thread that ends, even during `destroy`, and the replacement would never be stopped.
@@ -119,7 +119,7 @@ class BundledWorkers implements Workers {
 
   #start(work: Pick<BundledTask, 'task' | 'answer'>, transferList: TransferListItem[]): Worker {
     const { entry, memoryLimitMb } = this.#options;
-    const given: BundledTask = { ...OF_NODE, entry, ...work };
+    const given: BundledTask = { ...NODE_THREAD_MARKER, entry, ...work };
     const limits = limitHeap(memoryLimitMb);
     const worker = new Worker(this.#code, { eval: true, workerData: given, transferList, ...limits });
     const ended = once(worker, 'exit').catch(() => undefined);

@@ -35,8 +35,8 @@ export function assertKnown(options: object | undefined, names: OptionNames, ope
   for (const name in options) {
     if (names[name] === true) continue;
     // A common mistake is to pass `port` or `host` at the top level instead of inside `listen`.
-    const isPlace = Object.hasOwn(names, 'listen') && (name === 'port' || name === 'host');
-    throw runtimeError(isPlace ? 'misplaced_option' : 'unknown_option', {
+    const isListenOption = Object.hasOwn(names, 'listen') && (name === 'port' || name === 'host');
+    throw runtimeError(isListenOption ? 'misplaced_option' : 'unknown_option', {
       operation,
       argument: name,
       known: Object.keys(names),
@@ -45,7 +45,7 @@ export function assertKnown(options: object | undefined, names: OptionNames, ope
 }
 
 /** Removes undefined fields, so that they do not override defaults in an object spread. */
-export function definedOf<T extends object>(options: T): T {
+export function withoutUndefined<T extends object>(options: T): T {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as T;
 }
 

@@ -15,14 +15,14 @@ export function runAs<T>(self: Self, fn: (self: Self) => T): T {
 }
 
 /** The async context in which this module was loaded. It belongs to no request. */
-const nobody = new AsyncResource('quorate');
+const rootContext = new AsyncResource('quorate');
 
 /**
  * Runs `fn` without the caller's AsyncLocalStorage values. A process outlives the request that started it, and would
  * otherwise keep those values from being garbage collected.
  */
 export function runOutside(fn: () => void): void {
-  nobody.runInAsyncScope(fn);
+  rootContext.runInAsyncScope(fn);
 }
 
 /** Wraps a process function so that it sees the caller's AsyncLocalStorage values. Use it when the caller awaits it. */

@@ -2,12 +2,12 @@
 import { crashChannel, type CrashReport } from '../channels.ts';
 import { Exit } from '../term/exit-reason.ts';
 import { isTagged } from '../term/tuple.ts';
-import { isCrash, readable, stackLines } from './exit.ts';
+import { isCrash, toReadable, stackLines } from './exit.ts';
 import type { Pid } from '../term/pid.ts';
 import type { ProcessInfo } from './self.ts';
 
 /** The information that a behavior, such as `GenServer`, provides about the process that it runs in. */
-export interface ServerFace {
+export interface ServerInfo {
   /** The name of the server's class. */
   readonly name: string;
   /** Distinguishes the process from others of its class if it has no registered name. */
@@ -28,7 +28,7 @@ export interface ServerFace {
 }
 
 interface Crashed {
-  readonly server: ServerFace | null;
+  readonly server: ServerInfo | null;
   info(): ProcessInfo;
 }
 
@@ -49,7 +49,7 @@ export function kindOfExit(reason: unknown): ExitKind {
 /** Publishes a crash report if the process threw an uncaught error or its server is failing. */
 export function reportCrash(process: Crashed, thread: number, given: unknown, reason: unknown): void {
   if (!crashChannel.hasSubscribers) return;
-  const thrown = readable(given);
+  const thrown = toReadable(given);
   if (isCrash(thrown) || process.server?.isFailing === true)
     crashChannel.publish(createCrashReport(process, thread, thrown, reason));
 }

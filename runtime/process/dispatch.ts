@@ -1,11 +1,11 @@
 /** Passes each signal that arrives from another thread or node to its handler on this thread. */
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
-import type { Places } from './scheduler-interfaces.ts';
+import type { ProcessLocator } from './scheduler-interfaces.ts';
 import type { Relations } from './relations.ts';
 import type { Spawner } from './spawn/spawner.ts';
 
-interface Dispatcher extends Places {
+interface Dispatcher extends ProcessLocator {
   readonly relations: Relations;
   readonly spawner: Spawner;
 }

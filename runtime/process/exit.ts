@@ -21,7 +21,7 @@ const CALL = nameAtom('call');
 const FUNCTION = nameAtom('function');
 
 /** A placeholder stack frame for thrown values that are not errors and therefore have no stack. */
-const SOMEWHERE = tuple(JS, CALL, 0, []);
+const UNKNOWN_FRAME = tuple(JS, CALL, 0, []);
 
 /**
  * The error that `exit(reason)` throws. The process exits with `reason` when the error leaves the process function, so
@@ -65,7 +65,7 @@ export function createDeadError(operation: string): QuorateError {
  * Returns the thrown value, unless it is an error whose getters throw or whose name, message or stack is not a string.
  * Such an error is replaced by a new error that describes it.
  */
-export function readable(thrown: unknown): unknown {
+export function toReadable(thrown: unknown): unknown {
   try {
     if (!(thrown instanceof Error) || thrown instanceof ProcessExit) return thrown;
     const { name, message, stack = '' } = thrown as { name: unknown; message: unknown; stack?: unknown };
@@ -78,11 +78,11 @@ export function readable(thrown: unknown): unknown {
 
 /** Returns the exit reason of a process whose function threw `given`. The reason can always be sent. */
 export function reasonOf(given: unknown): unknown {
-  const thrown = readable(given);
+  const thrown = toReadable(given);
   if (thrown instanceof ProcessExit) return sendable(thrown.reason, (reason) => reason);
   if (thrown instanceof ProcessError) return sendable(thrown.reason, (reason) => tuple2(reason, stackOf(thrown)));
   if (thrown instanceof Error) return sendable(thrown, (error) => tuple2(error, stackOf(thrown)));
-  return sendable(thrown, (value) => tuple2(tuple2(NOCATCH, value), [SOMEWHERE]));
+  return sendable(thrown, (value) => tuple2(tuple2(NOCATCH, value), [UNKNOWN_FRAME]));
 }
 
 /** True for an uncaught error, as opposed to a call of `exit`. */

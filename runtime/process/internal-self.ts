@@ -5,7 +5,7 @@ import type { Atom } from '../term/atom.ts';
 import { Exit } from '../term/exit-reason.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
-import type { ServerFace } from './crash.ts';
+import type { ServerInfo } from './crash.ts';
 import { ProcessExit } from './exit.ts';
 import type { Duty, HeldMonitor } from './process-state.ts';
 import type { MailMark } from './receiver.ts';
@@ -16,13 +16,13 @@ import type { Matcher, Predicate, Self } from './self.ts';
 export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
   readonly alive: boolean;
-  readonly isCutShort: boolean;
+  readonly isInterrupted: boolean;
   readonly trapping: boolean;
   /** The links that were created since `noteLinks(true)` and are still active. */
   readonly notedLinks: readonly Pid[];
   noteLinks(isOn: boolean): void;
-  readonly server: ServerFace | null;
-  becomeServer(server: ServerFace): void;
+  readonly server: ServerInfo | null;
+  becomeServer(server: ServerInfo): void;
   isInternal: boolean;
   onRemoteMessage: ((message: unknown) => void) | null;
   duty: Duty | null;
@@ -38,7 +38,7 @@ export interface InnerSelf extends Self {
   readonly mailLast: MailMark;
   expectReply(): MailMark;
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null>;
-  receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown>;
+  receiveWhile(refs: readonly Ref[], match: Predicate, wantsMore: Predicate, timeoutMs: number): Promise<unknown>;
   offer(reply: unknown): void;
   readonly waiting: boolean;
   takeFirst<T>(match: Matcher<T>, after: MailMark): T | null;
@@ -47,7 +47,7 @@ export interface InnerSelf extends Self {
   monitorForCall(target: Pid): Ref;
   /** The trace context of the last received message (see tracing.ts). */
   readonly context: unknown;
-  sendMade(to: Pid | Ref, message: readonly unknown[], context?: unknown): void;
+  sendEnvelope(to: Pid | Ref, message: readonly unknown[], context?: unknown): void;
 }
 
 export function innerOf(self: Self): InnerSelf {
@@ -55,9 +55,9 @@ export function innerOf(self: Self): InnerSelf {
 }
 
 /** Flushes the signals that are buffered for `pid`, because the caller may be about to block the thread. */
-export function hurryTo(self: Self, pid: Pid): void {
+export function flushTo(self: Self, pid: Pid): void {
   const { scheduler } = innerOf(self);
-  if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.hurry(pid.nodeAtom);
+  if (scheduler.locate(pid) !== scheduler.thread) scheduler.outside.flush(pid.nodeAtom);
 }
 
 /**
@@ -65,12 +65,12 @@ export function hurryTo(self: Self, pid: Pid): void {
  * need no message from starving I/O. If the process is killed in the meantime, the promise never settles, as with a
  * call.
  */
-export function givingWay<T>(self: Self, fn: () => T | Promise<T>): T | Promise<T> {
+export function withTurnBudget<T>(self: Self, fn: () => T | Promise<T>): T | Promise<T> {
   const inner = innerOf(self);
-  const { scheduler, isCutShort } = inner;
+  const { scheduler, isInterrupted } = inner;
   if (scheduler.spendTurn()) return fn();
   return new Promise<void>((resolve) =>
-    scheduler.env.yieldTurn(() => inner.isCutShort === isCutShort && resolve()),
+    scheduler.env.yieldTurn(() => inner.isInterrupted === isInterrupted && resolve()),
   ).then(fn);
 }
 

@@ -57,21 +57,21 @@ export class ExitMessage extends Tuple {
 }
 
 export function createDown(ref: Ref, object: Pid | RemoteName, reason: unknown, tag: unknown): Down {
-  const made = new Down(5);
-  made[0] = tag;
-  made[1] = ref;
-  made[2] = PROCESS;
-  made[3] = object;
-  made[4] = reason;
-  return made;
+  const message = new Down(5);
+  message[0] = tag;
+  message[1] = ref;
+  message[2] = PROCESS;
+  message[3] = object;
+  message[4] = reason;
+  return message;
 }
 
 export function createExitMessage(pid: Pid, reason: unknown): ExitMessage {
-  const made = new ExitMessage(3);
-  made[0] = EXIT;
-  made[1] = pid;
-  made[2] = reason;
-  return made;
+  const message = new ExitMessage(3);
+  message[0] = EXIT;
+  message[1] = pid;
+  message[2] = reason;
+  return message;
 }
 
 export function createNodeDown(node: Atom): TupleOf<readonly [Atom, Atom]> {
@@ -156,13 +156,13 @@ export function isFrom(value: unknown): value is TupleOf<readonly [Pid, unknown]
 }
 
 /** Matches the reply `{[alias | Ref], Reply}`, or the DOWN message of the monitor `ref`. */
-export function isAnswerTo(ref: Ref, message: unknown): message is Tuple {
-  const answered = answeredBy(message);
+export function isReplyTo(ref: Ref, message: unknown): message is Tuple {
+  const answered = requestRefOf(message);
   return answered !== null && sameRef(answered, ref);
 }
 
 /** Returns the reference of the request that a reply or a DOWN message answers, or null for other messages. */
-export function answeredBy(message: unknown): Ref | null {
+export function requestRefOf(message: unknown): Ref | null {
   if (!(message instanceof Tuple)) return null;
   const head = message[0];
   if (message.length === 2) return head instanceof ImproperList && isRef(head.tail) ? head.tail : null;

@@ -6,14 +6,14 @@ import { SteadyMap } from '../steady-map.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
-import type { ServerFace } from './crash.ts';
-import { Receiver, type Turns } from './receiver.ts';
+import type { ServerInfo } from './crash.ts';
+import { Receiver, type TurnScheduler } from './receiver.ts';
 import type { RefTable } from './ref-table.ts';
 import type { MonitorOptions, ProcessFunction, ProcessInfo, RemoteName, Self } from './self.ts';
 import type { Link } from './exit-rules.ts';
 
 /** The options for the monitor of a request to a server. The reply removes the monitor. */
-export const OF_REQUEST: MonitorOptions = { alias: 'replyDemonitor' };
+export const REQUEST_MONITOR: MonitorOptions = { alias: 'replyDemonitor' };
 
 /** A monitor that the process holds. */
 export interface HeldMonitor {
@@ -78,7 +78,7 @@ export function callsTo(server: ProcessState): LocalCall[] {
  */
 export type Duty = 'servant' | Pid;
 
-const begun: ProcessFunction = () => undefined;
+const alreadyStarted: ProcessFunction = () => undefined;
 
 export abstract class ProcessState extends Receiver {
   readonly count: number;
@@ -108,27 +108,27 @@ export abstract class ProcessState extends Receiver {
    * True if the code of the process may have been left unfinished. This is the case if the process exited abnormally,
    * exited while it awaited a reply, or was ended by a signal during a `receive`.
    */
-  isCutShort = false;
+  isInterrupted = false;
   /** The exit reason. It is kept for linked children whose spawn was still in flight when the process exited. */
   exitReason: unknown = undefined;
   abort: AbortController | null = null;
   /** True if the code of the process can find it with `self()`. */
   implicit = false;
   /** The description of the behavior that runs in the process, or null. */
-  server: ServerFace | null = null;
+  server: ServerInfo | null = null;
   /** Called when the process has exited, after its links and monitors have been notified. */
   onEnd: ((reason: unknown) => void) | null = null;
 
-  constructor(scheduler: Turns, pid: Pid, count: number, start: ProcessFunction) {
+  constructor(scheduler: TurnScheduler, pid: Pid, count: number, start: ProcessFunction) {
     super(scheduler, pid);
     this.count = count;
     this.start = start;
   }
 
   /** Also drops the start function, so that the arguments in its closure can be garbage collected. */
-  becomeServer(server: ServerFace): void {
+  becomeServer(server: ServerInfo): void {
     this.server = server;
-    this.start = begun;
+    this.start = alreadyStarted;
   }
 
   abstract info(): ProcessInfo;
@@ -153,4 +153,4 @@ export abstract class ProcessState extends Receiver {
 }
 
 /** A process of this thread, with both its internal state and its public interface. */
-export type Resident = ProcessState & Self;
+export type LocalProcess = ProcessState & Self;

@@ -2,17 +2,17 @@
  * The implementation of `Self`. A process is a mailbox with link and monitor state, and it acts on other processes
  * through its scheduler. Applications see only the `Self` interface.
  */
-import { givenReason } from '../term/exit-reason.ts';
+import { normalizeReason } from '../term/exit-reason.ts';
 import { invalidType } from '../invalid-argument.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
 import { createDeadError, ProcessExit } from './exit.ts';
 import { assertOptions, assertSendOptions } from './assert-options.ts';
-import { sendFollowed } from './tracing.ts';
+import { sendTraced } from './tracing.ts';
 import { isConnected, sendNosuspend } from './send.ts';
 import type { InnerSelf } from './internal-self.ts';
-import { answeredBy } from './message.ts';
+import { requestRefOf } from './message.ts';
 import { callsTo, ProcessState } from './process-state.ts';
 import { Scheduler, type SchedulerOptions } from './scheduler.ts';
 import { toName } from './targets.ts';
@@ -37,7 +37,7 @@ export class Process extends ProcessState implements InnerSelf {
 
   /** A reply removes the monitor of its request even if it is sent to the pid, as a hand-written server may do. */
   override deliver(message: unknown, context?: unknown): void {
-    const ref = this.call === null && this.monitors === null ? null : answeredBy(message);
+    const ref = this.call === null && this.monitors === null ? null : requestRefOf(message);
     if (ref !== null) {
       const held = this.monitors?.get(ref);
       const request = held?.isRequest === true ? held : this.call;
@@ -74,7 +74,7 @@ export class Process extends ProcessState implements InnerSelf {
     if (!this.alive) throw createDeadError('send');
     if (options !== undefined) assertSendOptions(options);
     if (options?.noconnect === true && !isConnected(this.scheduler, to)) return 'noconnect';
-    sendFollowed(this.scheduler, this.sender, to, message);
+    sendTraced(this.scheduler, this.sender, to, message);
     return 'ok';
   }
 
@@ -84,9 +84,9 @@ export class Process extends ProcessState implements InnerSelf {
   }
 
   /** Like `send`, but copies only the last element of the tuple. See `Scheduler.sendEnvelope`. @internal */
-  sendMade(to: Pid | Ref, message: readonly unknown[], context?: unknown): void {
+  sendEnvelope(to: Pid | Ref, message: readonly unknown[], context?: unknown): void {
     if (!this.alive) throw createDeadError('send');
-    this.scheduler.sendMade(this.sender, to, message as unknown[], context);
+    this.scheduler.sendEnvelope(this.sender, to, message as unknown[], context);
   }
 
   sendNosuspend(to: Destination, message: unknown): boolean {
@@ -136,8 +136,8 @@ export class Process extends ProcessState implements InnerSelf {
   exit(pid: Pid | Self, reason: unknown): void;
   exit(...args: [unknown] | [Pid | Self, unknown]): void {
     this.#assertAlive('exit');
-    if (args.length === 1) throw new ProcessExit(givenReason(args[0]));
-    this.scheduler.exit(this.pid, args[0] as Pid, givenReason(args[1]));
+    if (args.length === 1) throw new ProcessExit(normalizeReason(args[0]));
+    this.scheduler.exit(this.pid, args[0] as Pid, normalizeReason(args[1]));
   }
 
   /** @internal */

@@ -45,12 +45,12 @@ function tryEncode(term: unknown, bytesMax: number): unknown {
 }
 
 /** Processes whose callers treat `noproc` as proof that a request never arrived, and resend it to a replacement. */
-export const revived: WeakSet<Pid> = new WeakSet();
+export const retriedOnNoproc: WeakSet<Pid> = new WeakSet();
 
 /**
  * A process in `retriedOnNoproc` can exit with `noproc` after it has handled a request, for example by linking to a
  * dead process. Its reason is wrapped so that callers do not resend the request.
  */
-export function toldReason(process: ProcessState, reason: unknown): unknown {
-  return reason === Exit.noproc && revived.has(process.pid) ? tuple2(reason, process.pid) : reason;
+export function reportedReason(process: ProcessState, reason: unknown): unknown {
+  return reason === Exit.noproc && retriedOnNoproc.has(process.pid) ? tuple2(reason, process.pid) : reason;
 }

@@ -12,13 +12,13 @@ import { isRef, type Ref } from '../term/ref.ts';
 import { isTuple } from '../term/tuple.ts';
 import { assertReceiveOptions } from './assert-options.ts';
 import { createDeadError } from './exit.ts';
-import { isAnswerTo, isOnlyFor } from './message.ts';
+import { isReplyTo, isOnlyFor } from './message.ts';
 import type { Outside } from './remote-delivery.ts';
 import type { Matcher, Predicate, ReceiveOptions, ReceiveOrOptions } from './self.ts';
 import type { Timer, TimerQueue } from './timers.ts';
 
 /** The part of the scheduler that a mailbox uses. All mailboxes of a thread share one delivery budget per turn. */
-export interface Turns {
+export interface TurnScheduler {
   readonly timers: TimerQueue;
   readonly outside: Pick<Outside, 'drained'>;
   spendTurn(): boolean;
@@ -64,7 +64,7 @@ function matches(match: Predicate, message: unknown): boolean {
 }
 
 export abstract class Receiver {
-  readonly scheduler: Turns;
+  readonly scheduler: TurnScheduler;
   readonly pid: Pid;
   alive = true;
   /** The nodes whose connections apply backpressure to this process. */
@@ -93,7 +93,7 @@ export abstract class Receiver {
    */
   #latest: { readonly ref: Ref; mark: MailMark } | null = null;
 
-  constructor(scheduler: Turns, pid: Pid) {
+  constructor(scheduler: TurnScheduler, pid: Pid) {
     this.scheduler = scheduler;
     this.pid = pid;
   }
@@ -214,8 +214,8 @@ export abstract class Receiver {
 
   /** Removes and returns the first matching message, or returns null. @internal */
   takeFirst<T>(match: Matcher<T> | Predicate, after: MailMark = null): T | null {
-    this.#makeWay();
-    const message = this.#take(match, this.#stillThere(after));
+    this.#moveReplyWait();
+    const message = this.#take(match, this.#validMark(after));
     return message === NOTHING ? null : (message as T);
   }
 
@@ -225,7 +225,7 @@ export abstract class Receiver {
    * @internal
    */
   expectReply(): MailMark {
-    if (this.#resuming) this.#makeWay(); // An earlier reply that is about to be removed cannot serve as the mark.
+    if (this.#resuming) this.#moveReplyWait(); // An earlier reply that is about to be removed cannot serve as the mark.
     if (this.#wake !== null) this.resumeLater();
     return this.mailLast;
   }
@@ -237,27 +237,27 @@ export abstract class Receiver {
   receiveReply<T>(mark: MailMark, refs: readonly Ref[], match: Matcher<T>, timeoutMs: number): Promise<T | null> {
     if (this.waiting || this.heldBy !== null)
       return this.#receiveConcurrently({ refs, match }, timeoutMs, mark) as Promise<T | null>;
-    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, this.#stillThere(mark));
+    const promise = this.#receive<T>(match, { timeoutMs, otherwise: null }, this.#validMark(mark));
     this.#replyTo = refs;
     return promise;
   }
 
   /** Passes each later reply to `wantsMore`, until that returns false or the timeout expires. @internal */
-  receiveWhile(refs: readonly Ref[], match: Predicate, goesOn: Predicate, timeoutMs: number): Promise<unknown> {
-    return this.#receiveConcurrently({ refs, match, goesOn }, timeoutMs, this.mailLast);
+  receiveWhile(refs: readonly Ref[], match: Predicate, wantsMore: Predicate, timeoutMs: number): Promise<unknown> {
+    return this.#receiveConcurrently({ refs, match, wantsMore }, timeoutMs, this.mailLast);
   }
 
   /** Passes a reply to every caller that waits for it. The reply is never queued in the mailbox. @internal */
   offer(reply: unknown): void {
-    this.#makeWay();
+    this.#moveReplyWait();
     this.#replies?.takes(reply);
   }
 
   #receiveConcurrently(wait: Omit<Wait, 'wake'>, timeoutMs: number, mark: MailMark): Promise<unknown> {
     if (!this.alive) throw createDeadError('receive');
     assertReceiveOptions({ timeoutMs });
-    this.#makeWay();
-    const reply = new Promise((wake) => this.#waitForReply({ ...wait, wake }, timeoutMs, this.#stillThere(mark)));
+    this.#moveReplyWait();
+    const reply = new Promise((wake) => this.#waitForReply({ ...wait, wake }, timeoutMs, this.#validMark(mark)));
     return this.heldBy === null ? reply : this.released().then(() => reply);
   }
 
@@ -275,7 +275,7 @@ export abstract class Receiver {
   }
 
   /** If the receive is for a reply, completes it now or moves it to `PendingReplies`. */
-  #makeWay(): void {
+  #moveReplyWait(): void {
     if (this.#wake === null || this.#replyTo === null) return;
     const wait = { refs: this.#replyTo, match: this.#match as Predicate, wake: this.#wake };
     const leftMs = this.#deadline === null ? Infinity : Number(this.scheduler.timers.cancel(this.#deadline));
@@ -285,9 +285,9 @@ export abstract class Receiver {
 
   /** Removes and returns all matching messages after the mark, in one pass. @internal */
   takeAll<T>(match: Matcher<T>, after: MailMark): T[] {
-    this.#makeWay();
+    this.#moveReplyWait();
     const taken: T[] = [];
-    let before = this.#stillThere(after);
+    let before = this.#validMark(after);
     for (;;) {
       const mail = before === null ? this.mailFirst : before.next;
       if (mail === null) return taken;
@@ -297,7 +297,7 @@ export abstract class Receiver {
   }
 
   /** Returns null, the start of the mailbox, if the marked message has been removed. */
-  #stillThere(mark: MailMark): Mail | null {
+  #validMark(mark: MailMark): Mail | null {
     return mark?.next === null && mark !== this.mailLast ? null : mark;
   }
 
@@ -333,7 +333,7 @@ export abstract class Receiver {
 
   #receive<T>(match: Predicate | null, options: AnyReceiveOptions | undefined, after: Mail | null): Promise<T> {
     if (!this.alive) throw createDeadError('receive');
-    this.#makeWay();
+    this.#moveReplyWait();
     if (this.#wake !== null) throw createBusyError(this.pid);
     // The timeout starts only after backpressure has ended.
     if (this.heldBy !== null) return this.released().then(() => this.#receive(match, options, null));
@@ -355,7 +355,7 @@ export abstract class Receiver {
    */
   receiveRead<T>(mark: MailMark, ref: Ref, timeoutMs: number, read: (message: unknown) => T | Promise<T>): Promise<T> {
     const isConcurrent = this.waiting;
-    const promise = this.receiveReply(mark, [ref], (message) => isAnswerTo(ref, message), timeoutMs);
+    const promise = this.receiveReply(mark, [ref], (message) => isReplyTo(ref, message), timeoutMs);
     const wake = this.#wake;
     if (wake === null || isConcurrent) return promise.then(read);
     this.#wake = (message) => {
@@ -407,7 +407,7 @@ interface Wait {
   /** Must not throw. */
   readonly match: Predicate;
   /** For several replies: consumes one reply and returns true to keep waiting. Must not throw. */
-  readonly goesOn?: Predicate;
+  readonly wantsMore?: Predicate;
   /** Called with the reply, or with null on timeout. */
   readonly wake: (reply: unknown) => void;
 }
@@ -456,9 +456,9 @@ class PendingReplies {
   takes(message: unknown): boolean {
     const waits = this.#byRef.get(refIn(message)?.key ?? '');
     if (waits === undefined) return false;
-    const takers = [...waits].filter(({ match }) => match(message));
-    for (const wait of takers) if (wait.goesOn?.(message) !== true) this.#end(wait, message);
-    return takers.length > 0;
+    const matching = [...waits].filter(({ match }) => match(message));
+    for (const wait of matching) if (wait.wantsMore?.(message) !== true) this.#end(wait, message);
+    return matching.length > 0;
   }
 
   /** Cancels all timeouts. The instance must not be used afterward. */

@@ -16,14 +16,14 @@ import { isRef, sameRef, type Ref } from '../term/ref.ts';
 import { assertDemonitorOptions } from './assert-options.ts';
 import { effectOfExit, effectOfLinkExit, isUnlinkDone, stepLink, stepLinkIn, stepUnlink } from './exit-rules.ts';
 import { createDown, createExitMessage, createNodeDown, DOWN, isDownOf } from './message.ts';
-import { callsTo, LocalCall, OF_REQUEST, type HeldMonitor, type ProcessState } from './process-state.ts';
+import { callsTo, LocalCall, REQUEST_MONITOR, type HeldMonitor, type ProcessState } from './process-state.ts';
 import { RefTable } from './ref-table.ts';
-import { ELSEWHERE, GONE } from './remote-delivery.ts';
-import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
+import { OTHER_NODE, OLD_INCARNATION } from './remote-delivery.ts';
+import type { ProcessLocator, RefSource, SignalRouter } from './scheduler-interfaces.ts';
 import type { AliasMode, DemonitorOptions, MonitorOptions, MonitorTarget, RemoteName, Self } from './self.ts';
 import { assertMonitorOptions, toPid, unwrapSelf, createNoProcError, resolveTarget, toName } from './targets.ts';
 
-interface Home extends Places, Refs, Ways {
+interface RelationsHost extends ProcessLocator, RefSource, SignalRouter {
   isOwnNode(node: Atom, creation: number): boolean;
   keyOf(pid: Pid): number | string;
   refKey(ref: Ref): number | string;
@@ -36,7 +36,7 @@ const MONITOR_BITS_MIN = 2;
 const CALL_BITS_MIN = 8;
 
 export class Relations {
-  readonly #scheduler: Home;
+  readonly #scheduler: RelationsHost;
   readonly #aliases: Aliases;
   readonly #calls: LocalCalls;
   readonly #nodeWatchers = new NodeWatchers();
@@ -48,7 +48,7 @@ export class Relations {
   readonly #byName = new Map<number | string, ProcessState>();
   #unlinkId = 0n;
 
-  constructor(scheduler: Home) {
+  constructor(scheduler: RelationsHost) {
     this.#scheduler = scheduler;
     this.#remote = new RemoteRelations(scheduler);
     this.#aliases = new Aliases(scheduler);
@@ -69,8 +69,8 @@ export class Relations {
     }
     const place = scheduler.locate(pid);
     // If the caller traps exits, the EXIT message must come from the dead process's thread, after its earlier messages.
-    const isRefused = place !== ELSEWHERE && !self.trapping && !scheduler.outside.isAlive(pid);
-    if (place === scheduler.thread || place === GONE || isRefused) {
+    const isRefused = place !== OTHER_NODE && !self.trapping && !scheduler.outside.isAlive(pid);
+    if (place === scheduler.thread || place === OLD_INCARNATION || isRefused) {
       if (!self.trapping) throw createNoProcError('link', pid);
       self.deliver(createExitMessage(pid, Exit.noproc));
       return;
@@ -141,7 +141,7 @@ export class Relations {
   onExit(from: Pid, self: ProcessState, reason: unknown): void {
     const effect = effectOfExit(reason, self.trapping, from === self.pid);
     // This applies to `normal` too: the function has not returned, so its pending `receive` is real work.
-    if (effect.kind === 'terminate') self.isCutShort ||= self.waiting;
+    if (effect.kind === 'terminate') self.isInterrupted ||= self.waiting;
     if (effect.kind === 'message') self.deliver(createExitMessage(from, reason));
     else if (effect.kind === 'terminate') this.#scheduler.terminate(self, effect.reason);
   }
@@ -152,13 +152,13 @@ export class Relations {
     const target = unwrapSelf(given);
     assertMonitorOptions(options);
     const scheduler = this.#scheduler;
-    const asked = isPid(target) ? null : resolveTarget(scheduler, target);
+    const resolved = isPid(target) ? null : resolveTarget(scheduler, target);
     const ref = scheduler.makeRef();
-    const pid = asked === null ? (target as Pid) : asked.pid;
+    const pid = resolved === null ? (target as Pid) : resolved.pid;
     // A process that monitors itself gets a reference, but no monitor and no alias.
     if (pid !== null && scheduler.find(pid) === self) return ref;
-    const object = asked === null ? (target as Pid) : asked.object;
-    this.#watch(self, this.#hold(self, ref, pid, asked === null ? null : asked.node, object, options));
+    const object = resolved === null ? (target as Pid) : resolved.object;
+    this.#watch(self, this.#hold(self, ref, pid, resolved === null ? null : resolved.node, object, options));
     return ref;
   }
 
@@ -167,9 +167,9 @@ export class Relations {
     const scheduler = this.#scheduler;
     const server = scheduler.find(target) ?? null;
     const place = scheduler.locate(target);
-    const isOnOtherThread = place !== scheduler.thread && place !== ELSEWHERE && place !== GONE;
+    const isOnOtherThread = place !== scheduler.thread && place !== OTHER_NODE && place !== OLD_INCARNATION;
     if (self.call !== null || server === self || (server === null && !isOnOtherThread))
-      return this.monitor(self, target, OF_REQUEST);
+      return this.monitor(self, target, REQUEST_MONITOR);
     const ref = scheduler.makeRef();
     this.#calls.add(new LocalCall(ref, self.pid, server?.pid ?? target, self, server));
     if (isOnOtherThread) {
@@ -213,7 +213,7 @@ export class Relations {
     options: MonitorOptions,
   ): HeldMonitor {
     const { tag, alias = null } = options;
-    const isRequest = options === OF_REQUEST;
+    const isRequest = options === REQUEST_MONITOR;
     const held = { ref, target, node, object, tag, hasTag: 'tag' in options, alias, isRequest, other: null };
     if (!isRequest) self.noteMonitor(ref); // Requests take their own mailbox marks.
     if (options.alias !== undefined) this.#aliases.add(self, ref, options.alias);
@@ -236,7 +236,7 @@ export class Relations {
     const other = scheduler.find(target);
     if (other !== undefined) return other.addWatcher(scheduler.countOf(ref), { ref, from: self.pid, name: null });
     const place = scheduler.locate(target);
-    if (place === GONE || place === scheduler.thread) this.onDown(ref, self.pid, Exit.noproc);
+    if (place === OLD_INCARNATION || place === scheduler.thread) this.onDown(ref, self.pid, Exit.noproc);
     else {
       this.#remote.add(self, target);
       scheduler.route(target, { kind: 'monitor', from: self.pid, to: target, ref });
@@ -377,7 +377,7 @@ export class Relations {
   /** Called when a connection closes or cannot be made. All links and monitors to the node fire with `noconnection`. */
   onNodeLost(node: Atom): void {
     this.#onLost(node, Exit.noconnection);
-    this.#nodeWatchers.tell(node);
+    this.#nodeWatchers.notify(node);
   }
 
   /** Called when a thread of this node has ended. All links and monitors to its processes fire with `reason`. */
@@ -390,30 +390,32 @@ export class Relations {
    * which would open a new connection to it.
    */
   #onLost(place: number | Atom, reason: unknown): void {
-    const doomed = [...this.#remote.take(place)].filter((self) => self.alive && this.#cut(self, place, reason));
-    for (const self of doomed) this.#scheduler.terminate(self, copyTerm(reason));
+    const exiting = [...this.#remote.take(place)].filter(
+      (self) => self.alive && this.#severRelations(self, place, reason),
+    );
+    for (const self of exiting) this.#scheduler.terminate(self, copyTerm(reason));
   }
 
   /** Removes the relations of a process to a lost thread or node. Returns true if the process must exit. */
-  #cut(self: ProcessState, place: number | Atom, reason: unknown): boolean {
+  #severRelations(self: ProcessState, place: number | Atom, reason: unknown): boolean {
     for (const [key, watcher] of self.watchers ?? []) {
       if (this.#remote.isAt(watcher.from, place) && self.watchers?.delete(key) === true) this.#byName.delete(key);
     }
     for (const call of callsTo(self)) if (this.#remote.isAt(call.from, place)) this.#calls.remove(call);
-    const cut = [...(self.links ?? [])].filter(([, link]) => this.#remote.isAt(link.pid, place));
+    const severed = [...(self.links ?? [])].filter(([, link]) => this.#remote.isAt(link.pid, place));
     const isFatal = effectOfLinkExit(reason, self.trapping).kind === 'terminate';
-    const isDoomed = isFatal && cut.some(([, link]) => link.active);
-    if (isDoomed) self.close();
-    for (const [key, { pid }] of cut) {
+    const mustExit = isFatal && severed.some(([, link]) => link.active);
+    if (mustExit) self.close();
+    for (const [key, { pid }] of severed) {
       if (isFatal) self.links?.delete(key);
       else this.#breakLink(self, key, pid, copyTerm(reason));
     }
     for (const held of self.monitors?.values() ?? []) {
-      const there = held.target === null ? held.node === place : this.#remote.isAt(held.target, place);
-      if (there) this.onDown(held.ref, self.pid, copyTerm(reason));
+      const isAffected = held.target === null ? held.node === place : this.#remote.isAt(held.target, place);
+      if (isAffected) this.onDown(held.ref, self.pid, copyTerm(reason));
     }
     if (self.call !== null && this.#remote.isAt(self.call.to, place)) this.#failCall(self.call, reason);
-    return isDoomed;
+    return mustExit;
   }
 
   // Process exit
@@ -437,13 +439,13 @@ export class Relations {
     if (self.call !== null) this.#cancelCall(self.call);
     if (self.callers !== null) {
       const calls = callsTo(self);
-      for (const { from } of calls) this.#tellLink(self, scheduler.keyOf(from), reason);
+      for (const { from } of calls) this.#notifyLink(self, scheduler.keyOf(from), reason);
       for (const call of calls) if (call.caller?.call === call) this.#failCall(call, reason);
     }
     if (self.watchers !== null) {
       for (const [key, { ref, from, name }] of self.watchers) {
         if (name !== null) this.#byName.delete(key);
-        this.#tellLink(self, scheduler.keyOf(from), reason);
+        this.#notifyLink(self, scheduler.keyOf(from), reason);
         const other = scheduler.find(from);
         if (other !== undefined) this.onDown(ref, from, copyTerm(reason));
         else scheduler.route(from, { kind: 'down', from: name ?? self.pid, to: from, ref, reason });
@@ -451,11 +453,11 @@ export class Relations {
     }
     // A caller on another thread may resume before the next signal arrives, so its older monitors have fired first.
     while (self.callers !== null) this.#failCall(self.callers, reason);
-    self.links?.forEachKey((key) => this.#tellLink(self, key, reason));
+    self.links?.forEachKey((key) => this.#notifyLink(self, key, reason));
     self.aliases = self.monitors = self.watchers = self.links = null;
   }
 
-  #tellLink(self: ProcessState, key: number | string, reason: unknown): void {
+  #notifyLink(self: ProcessState, key: number | string, reason: unknown): void {
     const link = self.links?.get(key);
     if (link?.active !== true) return;
     self.links?.delete(key);
@@ -474,10 +476,10 @@ interface Alias {
 
 /** The aliases of a thread's processes. An alias is a reference that accepts messages until it is deactivated. */
 class Aliases {
-  readonly #refs: Refs;
+  readonly #refs: RefSource;
   readonly #byCount = new Map<number, Alias>();
 
-  constructor(refs: Refs) {
+  constructor(refs: RefSource) {
     this.#refs = refs;
   }
 
@@ -563,17 +565,17 @@ type Place = number | Atom;
  * all processes.
  */
 class RemoteRelations {
-  readonly #places: Places;
+  readonly #places: ProcessLocator;
   readonly #related = new Map<Place, Set<ProcessState>>();
 
-  constructor(places: Places) {
+  constructor(places: ProcessLocator) {
     this.#places = places;
   }
 
   /** Records that a link or monitor exists between the process and `pid`, in either direction. */
   add(self: ProcessState, pid: Pid): void {
     const place = this.#places.locate(pid);
-    if (place === ELSEWHERE) this.addPlace(self, pid.nodeAtom);
+    if (place === OTHER_NODE) this.addPlace(self, pid.nodeAtom);
     else if (place !== this.#places.thread) this.addPlace(self, place);
   }
 
@@ -600,7 +602,7 @@ class RemoteRelations {
 
   isAt(pid: Pid, place: Place): boolean {
     const where = this.#places.locate(pid);
-    return typeof place === 'number' ? where === place : where === ELSEWHERE && pid.nodeAtom === place;
+    return typeof place === 'number' ? where === place : where === OTHER_NODE && pid.nodeAtom === place;
   }
 }
 
@@ -617,7 +619,7 @@ class NodeWatchers {
   }
 
   /** Delivers one `nodedown` message for each monitor of a lost node, and removes the monitors. */
-  tell(node: Atom): void {
+  notify(node: Atom): void {
     const watchers = this.#byNode.get(node);
     this.#byNode.delete(node);
     for (const [process, count] of watchers ?? []) {

@@ -27,7 +27,7 @@ export interface Outside {
    */
   toNode(node: Atom, signal: Signal): boolean;
   /** Flushes the signals that are buffered for a node, which may be this one, before the end of the turn. */
-  hurry(node: Atom): void;
+  flush(node: Atom): void;
   /** Whether a connection is over its high-water mark. */
   isBusy(node: Atom): boolean;
   /** Resolves when the connection to a node has drained or closed. */
@@ -88,7 +88,7 @@ export interface OffloadWork {
 }
 
 /** The `Outside` of a single thread without networking. Every other node is reported as lost right away. */
-export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () => void) => void): Outside {
+export function createStandalone(onNodeLost: (node: Atom) => void, defer: (fn: () => void) => void): Outside {
   return {
     isSystemThread: true,
     toThread: () => undefined,
@@ -96,7 +96,7 @@ export function createSolitude(onNodeLost: (node: Atom) => void, defer: (fn: () 
       defer(() => onNodeLost(node));
       return true;
     },
-    hurry: () => undefined,
+    flush: () => undefined,
     cancelTimer: () => undefined,
     isBusy: () => false,
     drained: () => Promise.resolve(),
@@ -123,5 +123,5 @@ export function createNoThreadsError(operation: string): QuorateError {
 /**
  * The location of a pid on another node (`OTHER_NODE`) or from an earlier incarnation of this node (`OLD_INCARNATION`).
  */
-export const ELSEWHERE = -1;
-export const GONE = -2;
+export const OTHER_NODE = -1;
+export const OLD_INCARNATION = -2;

@@ -7,13 +7,13 @@ import type { ProcessState } from './process-state.ts';
 import type { Outside } from './remote-delivery.ts';
 
 /** Creates and numbers the references of this thread. */
-export interface Refs {
+export interface RefSource {
   makeRef(): Ref;
   countOf(ref: Ref): number;
 }
 
 /** Finds the processes of this thread, and the thread or node of any other pid. */
-export interface Places {
+export interface ProcessLocator {
   readonly thread: number;
   locate(pid: Pid): number;
   find(pid: Pid): ProcessState | undefined;
@@ -21,7 +21,7 @@ export interface Places {
 }
 
 /** Sends signals to other threads and nodes. */
-export interface Ways {
+export interface SignalRouter {
   readonly nodeName: Atom;
   readonly outside: Outside;
   /** @param place the result of `locate(to)`, if the caller already has it */

@@ -26,18 +26,18 @@ import { kindOfExit, reportCrash, type ExitKind } from './crash.ts';
 import { dispatchSignal } from './dispatch.ts';
 import { reasonOf } from './exit.ts';
 import { createNameTable, type NameTable } from './names.ts';
-import type { ProcessState, Resident } from './process-state.ts';
-import { toldReason, truncateReason } from './reason-limit.ts';
+import type { ProcessState, LocalProcess } from './process-state.ts';
+import { reportedReason, truncateReason } from './reason-limit.ts';
 import type { Receiver } from './receiver.ts';
 import { Relations } from './relations.ts';
-import { createSolitude, ELSEWHERE, GONE, type Outside } from './remote-delivery.ts';
-import type { Places, Refs, Ways } from './scheduler-interfaces.ts';
+import { createStandalone, OTHER_NODE, OLD_INCARNATION, type Outside } from './remote-delivery.ts';
+import type { ProcessLocator, RefSource, SignalRouter } from './scheduler-interfaces.ts';
 import type { Destination, ProcessFunction, ProcessInfo, SpawnOptions, Self } from './self.ts';
-import { holdBack, sendAway, sendExit, sendToAlias, sendToName } from './send.ts';
+import { applyBackpressure, sendRemote, sendExit, sendToAlias, sendToName } from './send.ts';
 import type { ModuleLoader, ModuleTable } from './spawn/load-function.ts';
 import { Spawner } from './spawn/spawner.ts';
 import { ProcessTable } from './table.ts';
-import { toPid, unwrapSelf, giveName, toName } from './targets.ts';
+import { toPid, unwrapSelf, registerName, toName } from './targets.ts';
 import { TimerQueue, type Timer } from './timers.ts';
 
 export interface SchedulerOptions {
@@ -53,12 +53,12 @@ export interface SchedulerOptions {
   readonly load?: ModuleLoader;
 }
 
-type CreateProcess = (scheduler: Scheduler, pid: Pid, count: number, start: ProcessFunction) => Resident;
+type CreateProcess = (scheduler: Scheduler, pid: Pid, count: number, start: ProcessFunction) => LocalProcess;
 
 const NO_OPTIONS: SpawnOptions = {};
 
 /** The maximum number of deliveries and process starts in one turn of the event loop. */
-const TURN_MAX = 4000;
+const DELIVERIES_PER_TURN = 4000;
 
 export class Scheduler {
   readonly nodeName: Atom;
@@ -74,15 +74,15 @@ export class Scheduler {
   /** Called when a process exits or a spawn finishes. An isolated thread uses it to detect that it is idle. */
   onLessWork: ((process?: ProcessState) => void) | null = null;
   readonly exits: Record<ExitKind, number> = { clean: 0, crashed: 0, killed: 0 };
-  readonly #table: ProcessTable<Resident>;
+  readonly #table: ProcessTable<LocalProcess>;
   readonly #createProcess: CreateProcess;
   readonly #implicitSelf: boolean;
   readonly #delayed: DelayedSends;
   readonly #ending: [ProcessState, unknown][] = [];
   #isEnding = false;
-  readonly #starting: Fifo<Resident> = new Fifo();
+  readonly #starting: Fifo<LocalProcess> = new Fifo();
   #ready: Receiver[] = [];
-  #turnLeft = TURN_MAX;
+  #turnLeft = DELIVERIES_PER_TURN;
   #turnArmed = false;
   #startArmed = false;
   readonly #refBase: number;
@@ -102,7 +102,7 @@ export class Scheduler {
     this.relations = new Relations(this);
     this.#delayed = new DelayedSends(this);
     this.spawner = new Spawner(this, options.modules, options.load);
-    this.outside = createSolitude(
+    this.outside = createStandalone(
       (node) => this.relations.onNodeLost(node),
       (fn) => this.env.defer(fn),
     );
@@ -118,7 +118,7 @@ export class Scheduler {
     return this.#table.size;
   }
 
-  processes(): Iterable<Resident> {
+  processes(): Iterable<LocalProcess> {
     return this.#table.values();
   }
 
@@ -128,13 +128,14 @@ export class Scheduler {
 
   /** Returns the number of a thread of this node, `OTHER_NODE` or `OLD_INCARNATION`. */
   locate(pid: Pid): number {
-    if (pid.nodeAtom !== this.nodeName) return ELSEWHERE;
-    return pid.creation === this.creation ? pidThread(pid) : GONE;
+    if (pid.nodeAtom !== this.nodeName) return OTHER_NODE;
+    return pid.creation === this.creation ? pidThread(pid) : OLD_INCARNATION;
   }
 
   /** Returns the process for a pid, if it is alive and on this thread. */
-  find(pid: Pid): Resident | undefined {
-    if (pid.target !== null) return (pid.target as Resident).scheduler === this ? (pid.target as Resident) : undefined;
+  find(pid: Pid): LocalProcess | undefined {
+    if (pid.target !== null)
+      return (pid.target as LocalProcess).scheduler === this ? (pid.target as LocalProcess) : undefined;
     return this.locate(pid) === this.thread ? this.#table.get(pidCount(pid)) : undefined;
   }
 
@@ -168,15 +169,17 @@ export class Scheduler {
   isAlive(target: Pid | Self): boolean {
     const pid = toPid(target, 'isAlive');
     const place = this.locate(pid);
-    if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'isAlive', target: pid.toString() });
-    return place === this.thread ? this.find(pid) !== undefined : place !== GONE && this.outside.isAlive(pid);
+    if (place === OTHER_NODE) throw runtimeError('not_local', { operation: 'isAlive', target: pid.toString() });
+    return place === this.thread
+      ? this.find(pid) !== undefined
+      : place !== OLD_INCARNATION && this.outside.isAlive(pid);
   }
 
   async processInfo(target: Pid | Self): Promise<ProcessInfo | undefined> {
     const pid = toPid(target, 'processInfo');
     const place = this.locate(pid);
-    if (place === ELSEWHERE) throw runtimeError('not_local', { operation: 'processInfo', target: pid.toString() });
-    if (place === GONE) return undefined;
+    if (place === OTHER_NODE) throw runtimeError('not_local', { operation: 'processInfo', target: pid.toString() });
+    if (place === OLD_INCARNATION) return undefined;
     return place === this.thread ? this.find(pid)?.info() : this.outside.processInfo(pid);
   }
 
@@ -185,7 +188,7 @@ export class Scheduler {
   register(name: Atom | string, target: Pid | Self): void {
     const asked = toName(name, 'register');
     const pid = toPid(target, 'register');
-    giveName(this, asked, pid);
+    registerName(this, asked, pid);
     const process = this.find(pid);
     if (process !== undefined) process.named = true;
   }
@@ -208,7 +211,7 @@ export class Scheduler {
     if (isPid(to)) {
       const target = this.find(to);
       if (target !== undefined) target.deliver(copyTerm(message), context);
-      else sendAway(this, from, to, message, context);
+      else sendRemote(this, from, to, message, context);
     } else if (isRef(to)) sendToAlias(this, from, to, message, context);
     else sendToName(this, from, to, message, context);
   }
@@ -217,11 +220,11 @@ export class Scheduler {
    * Sends a tuple that was built for this send and in which only the last element can be mutable. For a receiver on
    * this thread, only that element is copied, in place.
    */
-  sendMade(from: Pid, to: Pid | Ref, message: unknown[], context?: unknown): void {
+  sendEnvelope(from: Pid, to: Pid | Ref, message: unknown[], context?: unknown): void {
     const last = message.length - 1;
     if (isPid(to)) {
       const target = this.find(to);
-      if (target === undefined) return sendAway(this, from, to, message, context);
+      if (target === undefined) return sendRemote(this, from, to, message, context);
       message[last] = copyTerm(message[last]);
       target.deliver(message, context);
     } else if (this.isOwnNode(to.nodeAtom, to.creation) && refThread(to) === this.thread) {
@@ -244,13 +247,13 @@ export class Scheduler {
 
   /** Routes a signal to the thread or node of `to`, which must not be a live process of this thread. */
   route(to: Pid, signal: Signal, place: number = this.locate(to)): void {
-    if (place === ELSEWHERE) this.routeToNode(to.nodeAtom, signal);
+    if (place === OTHER_NODE) this.routeToNode(to.nodeAtom, signal);
     else if (place === this.thread) this.onSignal(signal);
-    else if (place !== GONE) this.outside.toThread(place, signal);
+    else if (place !== OLD_INCARNATION) this.outside.toThread(place, signal);
   }
 
   routeToNode(node: Atom, signal: Signal): void {
-    if (!this.outside.toNode(node, signal)) holdBack(signal, node);
+    if (!this.outside.toNode(node, signal)) applyBackpressure(signal, node);
   }
 
   /** Delivers a message to the process of this thread whose pid has this ID and serial. */
@@ -275,7 +278,7 @@ export class Scheduler {
 
   // Starting and ending processes
 
-  spawn(fn: ProcessFunction, options: SpawnOptions = NO_OPTIONS, parent: Resident | null = null): Pid {
+  spawn(fn: ProcessFunction, options: SpawnOptions = NO_OPTIONS, parent: LocalProcess | null = null): Pid {
     if (typeof fn !== 'function') throw invalidType('spawn', 'fn', 'a function', fn);
     if (options !== NO_OPTIONS) assertSpawnOptions(options);
     const process = this.create(fn);
@@ -294,7 +297,7 @@ export class Scheduler {
   }
 
   /** Creates a process without starting it, so that links and monitors can be set before it runs. */
-  create(fn: ProcessFunction): Resident {
+  create(fn: ProcessFunction): LocalProcess {
     const count = this.#table.reserve();
     if (count === undefined) throw runtimeError('too_many_processes', {});
     const pid = makePid(this.nodeName, this.creation, this.thread, count);
@@ -305,7 +308,7 @@ export class Scheduler {
   }
 
   /** Schedules a created process to start after the current synchronous code has finished. */
-  begin(process: Resident, implicitSelf: boolean = this.#implicitSelf): void {
+  begin(process: LocalProcess, implicitSelf: boolean = this.#implicitSelf): void {
     process.implicit = implicitSelf;
     this.#starting.push(process);
     if (this.#startArmed) return;
@@ -317,10 +320,10 @@ export class Scheduler {
 
   readonly #startAll = (): void => {
     this.#startArmed = false;
-    while (this.#starting.first !== undefined && this.spendTurn()) this.#run(this.#starting.shift() as Resident);
+    while (this.#starting.first !== undefined && this.spendTurn()) this.#run(this.#starting.shift() as LocalProcess);
   };
 
-  #run(process: Resident): void {
+  #run(process: LocalProcess): void {
     if (!process.alive) return;
     let result: unknown;
     this.#table.showStarting(process);
@@ -339,7 +342,7 @@ export class Scheduler {
   /** Ends a process. Exits that cascade through links are queued and handled in a loop, not recursively. */
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
-    process.isCutShort ||= reason !== Exit.normal || process.awaitsReply;
+    process.isInterrupted ||= reason !== Exit.normal || process.awaitsReply;
     process.close(); // Close the mailbox now, so that no message wakes the process while its exit is queued.
     if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;
@@ -363,7 +366,7 @@ export class Scheduler {
     if (process.named) this.names.release(process.pid);
     process.close();
     this.#delayed.onEnd(process);
-    this.relations.onEnd(process, toldReason(process, reason));
+    this.relations.onEnd(process, reportedReason(process, reason));
     process.onEnd?.(reason);
     process.abort?.abort();
     this.onLessWork?.(process);
@@ -394,7 +397,7 @@ export class Scheduler {
 
   readonly #nextTurn = (): void => {
     this.#turnArmed = false;
-    this.#turnLeft = TURN_MAX;
+    this.#turnLeft = DELIVERIES_PER_TURN;
     const ready = this.#ready;
     this.#ready = [];
     for (const receiver of ready) receiver.resume();
@@ -408,18 +411,18 @@ export class Scheduler {
   }
 }
 
-function onReturn(this: Resident): void {
+function onReturn(this: LocalProcess): void {
   (this.scheduler as Scheduler).terminate(this, Exit.normal);
 }
 
-function onThrow(this: Resident, thrown: unknown): void {
+function onThrow(this: LocalProcess, thrown: unknown): void {
   if (!this.alive) return;
   const reason = reasonOf(thrown);
   reportCrash(this, pidThread(this.pid), thrown, reason);
   (this.scheduler as Scheduler).terminate(this, reason);
 }
 
-interface Sender extends Refs, Places, Pick<Ways, 'outside'> {
+interface Sender extends RefSource, ProcessLocator, Pick<SignalRouter, 'outside'> {
   readonly timers: TimerQueue;
   isOwnNode(node: Atom, creation: number): boolean;
   send(from: Pid, to: Destination, message: unknown): void;

@@ -9,26 +9,26 @@ import { isPid, type Pid } from '../term/pid.ts';
 import { isRef, refThread, type Ref } from '../term/ref.ts';
 import type { MessageSignal, Signal } from '../term/signal.ts';
 import { isTuple } from '../term/tuple.ts';
-import type { ProcessState, Resident } from './process-state.ts';
+import type { ProcessState, LocalProcess } from './process-state.ts';
 import type { Relations } from './relations.ts';
-import { ELSEWHERE, GONE, type Outside } from './remote-delivery.ts';
-import type { Places, Ways } from './scheduler-interfaces.ts';
+import { OTHER_NODE, OLD_INCARNATION, type Outside } from './remote-delivery.ts';
+import type { ProcessLocator, SignalRouter } from './scheduler-interfaces.ts';
 import type { Destination } from './self.ts';
 import { DESTINATIONS, invalidTarget, isNameless, toName, unwrapSelf } from './targets.ts';
 
-interface Sender extends Places, Ways {
+interface Sender extends ProcessLocator, SignalRouter {
   readonly creation: number;
   readonly relations: Relations;
   send(from: Pid, to: Destination, message: unknown, context: unknown): void;
   onSignal(signal: Signal): void;
 }
 
-export function sendAway(scheduler: Sender, from: Pid, to: Pid, message: unknown, context: unknown): void {
+export function sendRemote(scheduler: Sender, from: Pid, to: Pid, message: unknown, context: unknown): void {
   const place = scheduler.locate(to);
   // The receiver is gone, but a message that cannot be sent must still throw.
-  if (place === scheduler.thread || place === GONE) return void copyTerm(message);
+  if (place === scheduler.thread || place === OLD_INCARNATION) return void copyTerm(message);
   const signal = withContext({ kind: 'send', from, to, message }, context);
-  if (place === ELSEWHERE) scheduler.routeToNode(to.nodeAtom, signal);
+  if (place === OTHER_NODE) scheduler.routeToNode(to.nodeAtom, signal);
   else scheduler.outside.toThread(place, signal);
 }
 
@@ -73,7 +73,8 @@ export function sendExit(scheduler: Sender, from: Pid, to: Pid, reason: unknown)
   const target = scheduler.find(to);
   const place = scheduler.locate(to);
   if (target !== undefined) scheduler.relations.onExit(from, target, copyTerm(reason, 'reason'));
-  else if (place !== scheduler.thread && place !== GONE) scheduler.route(to, { kind: 'exit', from, to, reason }, place);
+  else if (place !== scheduler.thread && place !== OLD_INCARNATION)
+    scheduler.route(to, { kind: 'exit', from, to, reason }, place);
 }
 
 /** True if `to` is on this node or on a connected node. */
@@ -89,7 +90,7 @@ export function isConnected(scheduler: Sender, to: Destination): boolean {
 // DOWN, links) never delay their sender. See `send_nosuspend` and `async_dist` in erlang(3).
 
 /** Applies backpressure to the sender of a message that took a connection over its high-water mark. */
-export function holdBack(signal: Signal, node: Atom): void {
+export function applyBackpressure(signal: Signal, node: Atom): void {
   if (signal.kind !== 'send' && signal.kind !== 'sendName' && signal.kind !== 'sendAlias') return;
   const process = isPid(signal.from) ? (signal.from.target as ProcessState | null) : null;
   if (process === null || process.asyncDist || !process.alive) return;
@@ -98,7 +99,7 @@ export function holdBack(signal: Signal, node: Atom): void {
 }
 
 /** Like `send`, but sends nothing and returns false if the connection is over its high-water mark. */
-export function sendNosuspend(process: Resident, outside: Outside, to: Destination, message: unknown): boolean {
+export function sendNosuspend(process: LocalProcess, outside: Outside, to: Destination, message: unknown): boolean {
   const node = nodeOf(to);
   if (node !== null && node !== process.nodeAtom && outside.isBusy(node)) return false;
   const before = process.asyncDist;

@@ -6,12 +6,12 @@ import { isAtom, nameAtom, type Atom } from '../term/atom.ts';
 import { isPid, type Pid } from '../term/pid.ts';
 import { isTuple, tuple2 } from '../term/tuple.ts';
 import type { NameTable } from './names.ts';
-import { ELSEWHERE } from './remote-delivery.ts';
+import { OTHER_NODE } from './remote-delivery.ts';
 import type { MonitorOptions, MonitorTarget, RemoteName, Self } from './self.ts';
 
 const MONITOR_ALIAS_MODES: readonly unknown[] = ['explicitUnalias', 'demonitor', 'replyDemonitor'];
 
-export interface AskedTarget {
+export interface ResolvedTarget {
   readonly pid: Pid | null;
   readonly node: Atom | null;
   readonly object: Pid | RemoteName;
@@ -28,7 +28,7 @@ interface Registrar {
   isAlive(pid: Pid): boolean;
 }
 
-export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, Pid | Self>): AskedTarget {
+export function resolveTarget(scheduler: Named, target: Exclude<MonitorTarget, Pid | Self>): ResolvedTarget {
   if (isAtom(target) || typeof target === 'string') {
     const name = toName(target, 'monitor');
     return { pid: scheduler.whereis(name) ?? null, node: null, object: tuple2(name, scheduler.nodeName) };
@@ -93,9 +93,9 @@ export function createNoProcError(operation: string, pid: Pid): QuorateError {
 }
 
 /** @throws `badarg` if the name is taken, or the process is dead, is on another node or already has a name */
-export function giveName(scheduler: Registrar, asked: Atom, pid: Pid): void {
+export function registerName(scheduler: Registrar, asked: Atom, pid: Pid): void {
   const { name } = asked;
-  if (scheduler.locate(pid) === ELSEWHERE)
+  if (scheduler.locate(pid) === OTHER_NODE)
     throw runtimeError('not_local', { operation: 'register', target: pid.toString(), name });
   if (!scheduler.isAlive(pid)) throw runtimeError('register_not_alive', { name, pid: pid.toString() });
   if (scheduler.names.register(asked, pid)) return;

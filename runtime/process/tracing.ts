@@ -9,7 +9,7 @@ import type { Pid } from '../term/pid.ts';
 import { keepContext } from './context.ts';
 import type { Destination, Self } from './self.ts';
 
-export interface Step {
+export interface TraceStep {
   /** `call` and `send` are requests to `of`. `handle` is the work of the server `of`. `store` is a store operation. */
   readonly kind: 'call' | 'send' | 'handle' | 'store';
   readonly of: unknown;
@@ -21,26 +21,26 @@ export interface Step {
   readonly key?: () => unknown;
 }
 
-export interface Follower {
+export interface TraceHooks {
   /** Calls `fn` synchronously and returns its result. If the result is a promise, the step lasts until it settles. */
-  follow<T>(step: Step, fn: () => T): T;
+  trace<T>(step: TraceStep, fn: () => T): T;
   /** Returns the trace context for a message that is sent now, or undefined. It can be any term except a tuple. */
-  carry(): unknown;
+  currentContext(): unknown;
 }
 
 /** The hooks of this thread, or null if tracing is off. */
-export let follower: Follower | null = null;
+export let traceHooks: TraceHooks | null = null;
 
-export function setFollower(next: Follower | null): void {
-  follower = next;
+export function setTraceHooks(next: TraceHooks | null): void {
+  traceHooks = next;
 }
 
 /**
  * Wraps the function of a process that performs one operation for its caller, so that it continues the caller's trace.
  * Other processes do not inherit a trace context.
  */
-export function keepFollowed<T>(fn: (self: Self) => T): (self: Self) => T {
-  return follower === null ? fn : keepContext(fn);
+export function keepTraceContext<T>(fn: (self: Self) => T): (self: Self) => T {
+  return traceHooks === null ? fn : keepContext(fn);
 }
 
 interface Sender {
@@ -48,12 +48,12 @@ interface Sender {
 }
 
 /** Like `Scheduler.send`, but traced. It is used for the application's own messages. */
-export function sendFollowed(scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
-  if (follower === null) scheduler.send(from, to, message);
-  else sendBy(follower, scheduler, from, to, message);
+export function sendTraced(scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
+  if (traceHooks === null) scheduler.send(from, to, message);
+  else sendWithHooks(traceHooks, scheduler, from, to, message);
 }
 
 /** This is a separate function because captured variables slow a function down even if it creates no closure. */
-function sendBy(by: Follower, scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
-  by.follow({ kind: 'send', of: to, what: message }, () => scheduler.send(from, to, message, by.carry()));
+function sendWithHooks(hooks: TraceHooks, scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
+  hooks.trace({ kind: 'send', of: to, what: message }, () => scheduler.send(from, to, message, hooks.currentContext()));
 }

@@ -61,7 +61,7 @@ export type AtomValue = Atom | boolean | null | undefined;
 const OWN_VALUES: readonly string[] = ['true', 'false', 'undefined', 'nil'];
 
 const interned = new Map<string, WeakRef<Atom>>();
-const finished = new FinalizationRegistry<string>((name) => {
+const finalizer = new FinalizationRegistry<string>((name) => {
   if (interned.get(name)?.deref() === undefined) interned.delete(name);
 });
 
@@ -153,7 +153,7 @@ function internAtom(name: string): Atom {
   if (refusal !== null) throw runtimeError('invalid_atom', { problem: refusal });
   const made = new Atom(name);
   interned.set(name, new WeakRef(made));
-  finished.register(made, name);
+  finalizer.register(made, name);
   return made;
 }
 

@@ -16,8 +16,8 @@ export function describeValue(value: unknown, charactersMax: number = CHARACTERS
 
 /** A safe `String` for untrusted terms. `String` itself throws for `{ toString: 1 }` and has no length limit. */
 export function textOf(term: unknown): string {
-  const isWords = isAtom(term) || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
-  return isWords ? String(term) : describeValue(term, 200);
+  const isText = isAtom(term) || (typeof term === 'string' && term.length <= CHARACTERS_MAX);
+  return isText ? String(term) : describeValue(term, 200);
 }
 
 function describe(value: unknown, left: number): string {

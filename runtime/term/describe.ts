@@ -19,51 +19,51 @@ export function describeTerm(value: unknown, charactersMax = 2000): string {
 }
 
 /** The remaining output length. Traversal stops when it runs out, which bounds the work for a huge term from a peer. */
-let room = 0;
+let charactersLeft = 0;
 
 /** Calls `show` and truncates its result. If `show` throws, for example in a getter, it returns a placeholder. */
 export function showSafely(show: () => string, charactersMax: number): string {
-  const before = room;
-  room = charactersMax;
+  const before = charactersLeft;
+  charactersLeft = charactersMax;
   let text: string;
   try {
     text = show();
   } catch {
     text = '<a value that cannot be shown>';
   }
-  room = before;
+  charactersLeft = before;
   return text.length <= charactersMax ? text : `${text.slice(0, Math.max(0, charactersMax - 3))}...`;
 }
 
 /** Truncates a string to just over the remaining output length. Call it only inside `showSafely`. */
 export function beginningOf(text: string): string {
-  return text.slice(0, Math.max(0, room) + 1);
+  return text.slice(0, Math.max(0, charactersLeft) + 1);
 }
 
 /** Formats as many items as fit in the remaining output length. Call it only inside `showSafely`. */
 export function showItems<T>(values: Iterable<T>, show: (value: T) => string): string {
   const shown: string[] = [];
   for (const value of values) {
-    if (shown.length === ITEMS_SHOWN_MAX || room < 0) return [...shown, '...'].join(', ');
-    const before = room;
+    if (shown.length === ITEMS_SHOWN_MAX || charactersLeft < 0) return [...shown, '...'].join(', ');
+    const before = charactersLeft;
     const text = show(value);
     shown.push(text);
-    room = before - text.length - 2;
+    charactersLeft = before - text.length - 2;
   }
   return shown.join(', ');
 }
 
-const wide: WeakMap<object, readonly string[]> = new WeakMap();
+const cachedNames: WeakMap<object, readonly string[]> = new WeakMap();
 
 /**
  * Returns the first keys of an object, for `showItems`. `Object.keys` always lists all keys, so the result for a large
  * object is cached while it is still valid.
  */
 export function firstNames(value: object): readonly string[] {
-  const known = wide.get(value);
+  const known = cachedNames.get(value);
   if (known?.every((name) => Object.hasOwn(value, name)) === true) return known;
   const names = Object.keys(value).slice(0, ITEMS_SHOWN_MAX + 1);
-  if (names.length > ITEMS_SHOWN_MAX) wide.set(value, names);
+  if (names.length > ITEMS_SHOWN_MAX) cachedNames.set(value, names);
   return names;
 }
 

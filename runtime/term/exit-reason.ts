@@ -31,16 +31,16 @@ export const Exit: {
   timeout: nameAtom('timeout'),
 });
 
-const TYPED: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'kill']);
+const STANDARD_NAMES: ReadonlySet<unknown> = new Set(['normal', 'shutdown', 'kill']);
 
 /**
  * Converts the strings `'normal'`, `'shutdown'` and `'kill'` to atoms, and likewise the tag of
  * `tuple('shutdown', why)`. As strings they would have no special meaning, so `'kill'` would not kill a process that
  * traps exits.
  */
-export function givenReason(given: unknown): unknown {
+export function normalizeReason(given: unknown): unknown {
   if (isTuple(given) && given.length === 2 && given[0] === 'shutdown') return tuple2(Exit.shutdown, given[1]);
-  return TYPED.has(given) ? nameAtom(given as string) : given;
+  return STANDARD_NAMES.has(given) ? nameAtom(given as string) : given;
 }
 
 /** The tag of the exit reason `{thread_exit, Why}`. */

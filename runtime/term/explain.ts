@@ -36,8 +36,8 @@ export function explainReason(reason: unknown, levels = 10): Explained {
   if (levels === 0) return found(describeValue(reason));
   const explain = (inner: unknown): Explained => explainReason(inner, levels - 1);
   for (const explanation of explanations) {
-    const said = explanation(reason, explain);
-    if (said !== undefined) return typeof said === 'string' ? found(said) : said;
+    const result = explanation(reason, explain);
+    if (result !== undefined) return typeof result === 'string' ? found(result) : result;
   }
   if (isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string') return found(`shutdown: ${reason[1]}`);
   if (isTagged(reason, Exit.shutdown, 2) && reason[1] instanceof Error) return { ...explain(reason[1]), root: reason };

@@ -111,7 +111,11 @@ export function makePid(node: Atom, creation: number, thread: number, count: num
 }
 
 /** Returns a pid that no process has. It is the sender of signals that are sent from outside any process. @internal */
-export function nobodyOf(at: { readonly nodeName: Atom; readonly creation: number; readonly thread: number }): Pid {
+export function placeholderPid(at: {
+  readonly nodeName: Atom;
+  readonly creation: number;
+  readonly thread: number;
+}): Pid {
   return makePid(at.nodeName, at.creation, at.thread, 0);
 }
 

@@ -23,7 +23,7 @@ export const DEPTH_BEFORE_CHECK = 32;
 const KEY_SHOWN_MAX = 300;
 
 /** An unknown class with one of these names comes from another copy of the library. */
-const OURS: ReadonlySet<string> = new Set(['Atom', 'Pid', 'Ref']);
+const TERM_CLASS_NAMES: ReadonlySet<string> = new Set(['Atom', 'Pid', 'Ref']);
 
 /**
  * Aborts the encoder or the copy at an unsendable value. It is caught internally and never reaches callers. @internal
@@ -198,5 +198,5 @@ function describeRefused(value: object): string {
   const { constructor } = prototype;
   const name = typeof constructor === 'function' ? constructor.name : '';
   if (name === '') return 'an instance of a class';
-  return OURS.has(name) ? `a ${name} from another copy of quorate` : `an instance of ${name}`;
+  return TERM_CLASS_NAMES.has(name) ? `a ${name} from another copy of quorate` : `an instance of ${name}`;
 }

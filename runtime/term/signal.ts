@@ -8,12 +8,12 @@ import { isPid, type Pid } from './pid.ts';
 import type { Ref } from './ref.ts';
 
 /** The trace context that can accompany a message (see process/tracing.ts). */
-interface Followed {
+interface WithContext {
   readonly context?: unknown;
 }
 
 /** A message to a pid. `from` is null for the legacy wire form, which has no sender. */
-export interface SendSignal extends Followed {
+export interface SendSignal extends WithContext {
   readonly kind: 'send';
   readonly from: Pid | null;
   readonly to: Pid;
@@ -21,7 +21,7 @@ export interface SendSignal extends Followed {
 }
 
 /** A message to a registered name on a given node. */
-export interface SendNameSignal extends Followed {
+export interface SendNameSignal extends WithContext {
   readonly kind: 'sendName';
   readonly from: Pid;
   readonly name: Atom;
@@ -29,7 +29,7 @@ export interface SendNameSignal extends Followed {
 }
 
 /** A message to an alias. It reaches the process that created the alias, if the alias is still active. */
-export interface SendAliasSignal extends Followed {
+export interface SendAliasSignal extends WithContext {
   readonly kind: 'sendAlias';
   readonly from: Pid;
   readonly alias: Ref;

@@ -35,14 +35,14 @@ export interface ThreadTask {
   /** The modules to load before any process runs. */
   readonly preload: readonly string[];
   readonly vitals: SharedArrayBuffer;
-  readonly beatMs: number;
+  readonly heartbeatMs: number;
   readonly tables: readonly SharedArrayBuffer[];
   readonly names: SharedArrayBuffer;
   /** See `WireLimits.atomsMax`. */
   readonly atomsMax?: number;
   readonly control: MessagePort;
   /** A shared counter of the threads that joined before all other threads had attached them. */
-  readonly unheard: Int32Array;
+  readonly unannouncedJoins: Int32Array;
   /** The ports to the node's other threads, by thread number. */
   readonly ports: readonly (readonly [number, MessagePort])[];
 }
@@ -174,11 +174,11 @@ export function exposeControl(api: object, port: MessagePort): void {
  * before using a pid that may belong to the new thread. Otherwise the process would appear to be dead, or to belong to
  * the thread that was replaced.
  */
-export function catchingUp({ control, unheard }: ThreadTask): () => void {
-  let heard = Atomics.load(unheard, 0);
+export function createCatchUp({ control, unannouncedJoins }: ThreadTask): () => void {
+  let seenJoins = Atomics.load(unannouncedJoins, 0);
   return () => {
-    if (heard === Atomics.load(unheard, 0)) return;
-    heard = Atomics.load(unheard, 0);
+    if (seenJoins === Atomics.load(unannouncedJoins, 0)) return;
+    seenJoins = Atomics.load(unannouncedJoins, 0);
     for (let next; (next = receiveMessageOnPort(control)) !== undefined;) control.emit('message', next.message);
   };
 }
@@ -188,9 +188,9 @@ export function wrapControl<T>(port: MessagePort): Comlink.Remote<T> {
 }
 
 /** Marks a port to be transferred, not cloned, in a comlink call. */
-export function moved(port: MessagePort): MessagePort {
+export function transferred(port: MessagePort): MessagePort {
   return Comlink.transfer(port, [port] as never);
 }
 
 /** The result of a thread's task when the thread has ended normally. */
-export const ENDED_IN_ORDER = 'ended';
+export const ENDED_NORMALLY = 'ended';

@@ -22,18 +22,18 @@ const FIELDS_AT = 4;
 const BREAK_LINK = headOf(3, Op.PAYLOAD_EXIT);
 const DEMONITOR = headOf(4, Op.DEMONITOR_P);
 
-const OF_RELATIONS: ReadonlySet<unknown> = new Set([
+const RELATION_OPS: ReadonlySet<unknown> = new Set([
   ...[Op.LINK, Op.UNLINK, Op.UNLINK_ID, Op.UNLINK_ID_ACK, Op.PAYLOAD_EXIT],
   ...[Op.MONITOR_P, Op.DEMONITOR_P, Op.PAYLOAD_MONITOR_P_EXIT],
   ...[Op.SPAWN_REQUEST, Op.SPAWN_REPLY],
 ]);
 
 /** True if a control message creates or ends a link, a monitor or a spawn. Those are tied to a single connection. */
-export const isOfRelation = (control: Uint8Array): boolean => OF_RELATIONS.has(control[OPERATION_AT]);
+export const isRelationControl = (control: Uint8Array): boolean => RELATION_OPS.has(control[OPERATION_AT]);
 
 type Monitor = Signal & { readonly kind: 'monitor' | 'demonitor' };
 
-export class FarRelations {
+export class RemoteRelationTracker {
   /** Maps thread, node and final control message to whether the process was already dead when the relation began. */
   readonly #threads = new Map<number, Map<Atom, SteadyMap<string, boolean>>>();
   readonly #writer = new TermWriter(256);

@@ -16,73 +16,73 @@ export const WINDOW_BYTES = 1_048_576;
 const STEP_BYTES = 65_536;
 const LARGE_BYTES = 65_536;
 
-interface Way {
+interface Lane {
   /** The bytes that were forwarded and are not yet acknowledged. */
   bytes: number;
   waiters: (() => void)[];
 }
 
 /** The lanes for small and for large messages. */
-type Ways = readonly [Way, Way];
+type Lanes = readonly [Lane, Lane];
 
 export function isLarge(bytes: number): boolean {
   return bytes > LARGE_BYTES;
 }
 
 export class ForwardWindow {
-  readonly #ways = new Map<Atom, Ways>();
+  readonly #lanes = new Map<Atom, Lanes>();
 
   /** Counts forwarded bytes. Returns false if the window for messages of that size is now full. */
   forwarded(node: Atom, bytes: number): boolean {
-    let ways = this.#ways.get(node);
-    if (ways === undefined) this.#ways.set(node, (ways = [createWay(), createWay()]));
-    const way = ways[isLarge(bytes) ? 1 : 0];
-    way.bytes += bytes;
-    return way.bytes <= WINDOW_BYTES;
+    let lanes = this.#lanes.get(node);
+    if (lanes === undefined) this.#lanes.set(node, (lanes = [createLane(), createLane()]));
+    const lane = lanes[isLarge(bytes) ? 1 : 0];
+    lane.bytes += bytes;
+    return lane.bytes <= WINDOW_BYTES;
   }
 
   accepted(node: Atom, bytes: number, large: boolean): void {
-    const way = this.#ways.get(node)?.[large ? 1 : 0];
-    if (way === undefined) return;
+    const lane = this.#lanes.get(node)?.[large ? 1 : 0];
+    if (lane === undefined) return;
     // An acknowledgment can arrive after the node was lost and the count was reset.
-    way.bytes = Math.max(0, way.bytes - bytes);
-    if (way.bytes <= WINDOW_BYTES / 2) wake(way);
+    lane.bytes = Math.max(0, lane.bytes - bytes);
+    if (lane.bytes <= WINDOW_BYTES / 2) wake(lane);
   }
 
   /** Resets the window of a lost node and wakes its senders. */
   lost(node: Atom): void {
-    const ways = this.#ways.get(node);
-    this.#ways.delete(node);
-    ways?.forEach(wake);
+    const lanes = this.#lanes.get(node);
+    this.#lanes.delete(node);
+    lanes?.forEach(wake);
   }
 
   /** Resets all windows, because the system thread was lost. */
   lostAll(): void {
-    for (const node of [...this.#ways.keys()]) this.lost(node);
+    for (const node of [...this.#lanes.keys()]) this.lost(node);
   }
 
   isBusy(node: Atom): boolean {
-    return this.#ways.get(node)?.some(isOver) ?? false;
+    return this.#lanes.get(node)?.some(isOver) ?? false;
   }
 
   /** Resolves when the window has room. Like the connection, it waits for small messages first. */
   drained(node: Atom): Promise<void> {
-    const way = this.#ways.get(node)?.find(isOver);
-    if (way === undefined) return Promise.resolve();
-    return new Promise((resolve) => way.waiters.push(resolve));
+    const lane = this.#lanes.get(node)?.find(isOver);
+    if (lane === undefined) return Promise.resolve();
+    return new Promise((resolve) => lane.waiters.push(resolve));
   }
 }
 
-function createWay(): Way {
+function createLane(): Lane {
   return { bytes: 0, waiters: [] };
 }
 
-function isOver(way: Way): boolean {
-  return way.bytes > WINDOW_BYTES;
+function isOver(lane: Lane): boolean {
+  return lane.bytes > WINDOW_BYTES;
 }
 
-function wake(way: Way): void {
-  for (const resolve of way.waiters.splice(0)) resolve();
+function wake(lane: Lane): void {
+  for (const resolve of lane.waiters.splice(0)) resolve();
 }
 
 interface Account {
@@ -106,7 +106,7 @@ export class ForwardAccounts {
    * Counts a message from a thread. `drained` is null if the connection is below its high-water mark. Otherwise it
    * resolves when the connection has drained.
    */
-  took(thread: number, node: Atom, bytes: number, drained: Promise<void> | null): void {
+  received(thread: number, node: Atom, bytes: number, drained: Promise<void> | null): void {
     const key = 2 * thread + (isLarge(bytes) ? 1 : 0);
     const account = this.#accountOf(key, node);
     account.bytes += bytes;

@@ -9,7 +9,7 @@ import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 import { reportFault } from '../channels.ts';
 import { AtomBudget, CONNECTION_ATOMS_MAX, OWN_ATOMS } from '../codec/atom-budget.ts';
 import type { DecodeOptions } from '../codec/byte-reader.ts';
-import { readControl, readForeign, type PendingSignal } from '../codec/control.ts';
+import { readControl, readRemoteSignal, type PendingSignal } from '../codec/control.ts';
 import { readLatin1 } from '../codec/latin1.ts';
 import { TermReader } from '../codec/term-reader.ts';
 import { TermWriter } from '../codec/term-writer.ts';
@@ -193,12 +193,12 @@ export class Mesh {
     return this.#write(thread, writeQuestion, id, question) > 0;
   }
 
-  tellUp(thread: number, node: Atom, hasProcesses: boolean): void {
+  notifyNodeUp(thread: number, node: Atom, hasProcesses: boolean): void {
     this.#write(thread, writeNumbered, Kind.NODE_UP, node, Number(hasProcesses));
   }
 
   /** Notifies all other threads of a lost node. */
-  tellLost(node: Atom, connectionId: number): void {
+  notifyNodeLost(node: Atom, connectionId: number): void {
     for (const [thread, { unseen }] of this.#connections) {
       this.#write(thread, writeNumbered, Kind.NODE_LOST, node, connectionId);
       unseen.set(node, (unseen.get(node) ?? 0) + 1);
@@ -360,7 +360,7 @@ export class Mesh {
     try {
       const pending = readControl(reader);
       const node = named ?? (senderNode(pending.signal) as Atom);
-      dispatchForeign(this.#scheduler, readForeign(pending, reader), node);
+      dispatchForeign(this.#scheduler, readRemoteSignal(pending, reader), node);
     } catch (error) {
       if (!hasCode(error, 'bad_frame')) reportFault(this.#node, error);
       this.#events.onMalformed(connectionId, (error as Error).message);
@@ -414,7 +414,7 @@ const BATCH_CALLS_MAX = 64;
 const BATCH_BYTES_COPIED = 1 << 18;
 
 /** A batch up to this size is sent as a Latin-1 string, which is cheaper than allocating and transferring a buffer. */
-const TEXT_BYTES_MAX = 1024;
+const STRING_BYTES_MAX = 1024;
 
 type Batch = ArrayBuffer | Uint8Array | string;
 
@@ -443,7 +443,7 @@ function post(connection: Outgoing): void {
     return;
   }
   writer.position = 0;
-  if (position <= TEXT_BYTES_MAX) {
+  if (position <= STRING_BYTES_MAX) {
     port.postMessage(readLatin1(writer.buffer, 0, position));
     return;
   }

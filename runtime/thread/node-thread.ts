@@ -28,7 +28,7 @@ import { isPid, pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { isTuple, tuple } from '../term/tuple.ts';
-import { FarRelations, isOfRelation } from './far-relations.ts';
+import { RemoteRelationTracker, isRelationControl } from './far-relations.ts';
 import { ForwardAccounts, ForwardWindow } from './flow.ts';
 import { Mesh } from './mesh.ts';
 import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';
@@ -42,7 +42,7 @@ export interface Network {
   /** Queues a signal. Returns false if the connection is now over its high-water mark. */
   send(node: Atom, signal: Signal): boolean;
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
-  hurry(node: Atom): void;
+  flush(node: Atom): void;
   isBusy(node: Atom): boolean;
   drained(node: Atom): Promise<void>;
   /** Connects if necessary. A failure is reported as a lost node. */
@@ -111,7 +111,7 @@ export class NodeThread implements Outside {
   readonly #wanted = new Set<Atom>();
   readonly #upListeners = new Set<(node: Atom) => void>();
   readonly #losses = new ThreadLosses((thread, reason) => this.#onThreadLost(thread, reason));
-  readonly farRelations: FarRelations = new FarRelations((pid) => this.isAlive(pid));
+  readonly remoteRelations: RemoteRelationTracker = new RemoteRelationTracker((pid) => this.isAlive(pid));
   readonly #window = new ForwardWindow();
   readonly #accounts: ForwardAccounts;
   readonly #questions = new OpenQuestions();
@@ -148,7 +148,7 @@ export class NodeThread implements Outside {
     const first = workers > 1 && nodeName !== NONODE ? 2 : Math.min(1, workers);
     this.#placer = new Placer(vitals, first, workers);
     this.scheduler.spawner.place = (placement) => this.#place(placement ?? options.placement);
-    this.scheduler.spawner.isAway = this.#placer.isAway;
+    this.scheduler.spawner.isBeingReplaced = this.#placer.isBeingReplaced;
     this.mesh = new Mesh(
       this.scheduler,
       // An isolated process may never yield, so its signals are flushed immediately.
@@ -176,13 +176,13 @@ export class NodeThread implements Outside {
   // Outside
 
   toThread(thread: number, signal: Signal): void {
-    const doomed = this.#doomedBy(thread, signal);
+    const exitTarget = this.#isolatedExitTarget(thread, signal);
     if (!this.mesh.sendSignal(thread, signal)) this.#answerForDead(thread, signal);
-    else if (doomed !== null && 'reason' in signal && signal.reason === Exit.kill) this.enforceKill(doomed);
+    else if (exitTarget !== null && 'reason' in signal && signal.reason === Exit.kill) this.enforceKill(exitTarget);
   }
 
   /** Returns the isolated target of an exit signal. A dead target is ignored, as its thread number may be reused. */
-  #doomedBy(thread: number, signal: Signal): Pid | null {
+  #isolatedExitTarget(thread: number, signal: Signal): Pid | null {
     return signal.kind === 'exit' && this.#isIsolated(thread) && this.isAlive(signal.to) ? signal.to : null;
   }
 
@@ -191,13 +191,13 @@ export class NodeThread implements Outside {
     const bytes = this.isSystemThread ? 0 : this.mesh.forward(this.#options.systemThread, node, signal);
     this.#wanted.add(node);
     if (bytes > 0) return this.#window.forwarded(node, bytes);
-    this.#loseLater(node);
+    this.#reportLostLater(node);
     return true;
   }
 
-  hurry(node: Atom): void {
+  flush(node: Atom): void {
     if (this.network === null || node === this.scheduler.nodeName) this.mesh.flush();
-    else this.network.hurry(node);
+    else this.network.flush(node);
   }
 
   isBusy(node: Atom): boolean {
@@ -226,7 +226,7 @@ export class NodeThread implements Outside {
   watchNode(node: Atom): void {
     if (this.network !== null) return this.network.watch(node);
     this.#wanted.add(node);
-    if (this.isSystemThread || !this.mesh.watchNode(this.#options.systemThread, node)) this.#loseLater(node);
+    if (this.isSystemThread || !this.mesh.watchNode(this.#options.systemThread, node)) this.#reportLostLater(node);
   }
 
   async connect(node: Atom): Promise<boolean> {
@@ -273,7 +273,7 @@ export class NodeThread implements Outside {
     this.#views[thread] = new Float64Array(table);
     this.mesh.attach(thread, port);
     if (this.isSystemThread)
-      for (const [node, hasProcesses] of this.#nodes) this.mesh.tellUp(thread, node, hasProcesses);
+      for (const [node, hasProcesses] of this.#nodes) this.mesh.notifyNodeUp(thread, node, hasProcesses);
   }
 
   isIsolated(pid: Pid): boolean {
@@ -336,20 +336,20 @@ export class NodeThread implements Outside {
     payload: Uint8Array | null,
     decode: DecodeOptions,
   ): void {
-    const doomed = this.#doomedBy(thread, pending.signal);
+    const exitTarget = this.#isolatedExitTarget(thread, pending.signal);
     if (!this.mesh.passOn(thread, origin, pending, payload, decode.keepFloats === true))
       return this.#answerForDead(thread, pending.signal);
     // Thread 0 needs no tracking, because the whole node ends with it.
-    if (thread !== 0) this.farRelations.onIncoming(thread, origin.node, pending.signal);
-    if (doomed !== null && 'reason' in pending.signal) {
+    if (thread !== 0) this.remoteRelations.onIncoming(thread, origin.node, pending.signal);
+    if (exitTarget !== null && 'reason' in pending.signal) {
       const reason = payload ? new TermReader(payload, 0, payload.length, decode).term() : pending.signal.reason;
-      if (reason === Exit.kill) this.enforceKill(doomed);
+      if (reason === Exit.kill) this.enforceKill(exitTarget);
     }
   }
 
   onConnected(node: Atom, hasProcesses: boolean): void {
     this.#addNode(node, hasProcesses);
-    if (this.isSystemThread) for (const thread of this.mesh.threads) this.mesh.tellUp(thread, node, hasProcesses);
+    if (this.isSystemThread) for (const thread of this.mesh.threads) this.mesh.notifyNodeUp(thread, node, hasProcesses);
   }
 
   /** @param connectionId the connection that closed, or 0 if there was none */
@@ -358,10 +358,10 @@ export class NodeThread implements Outside {
     this.#wanted.delete(node);
     this.#window.lost(node);
     this.mesh.forgetConnection(connectionId);
-    this.farRelations.onNodeLost(node);
+    this.remoteRelations.onNodeLost(node);
     this.scheduler.relations.onNodeLost(node);
     this.scheduler.spawner.onLost(node);
-    if (this.isSystemThread) this.mesh.tellLost(node, connectionId);
+    if (this.isSystemThread) this.mesh.notifyNodeLost(node, connectionId);
   }
 
   #onMalformed(connectionId: number, why: string): void {
@@ -394,7 +394,7 @@ export class NodeThread implements Outside {
     };
   }
 
-  #loseLater(node: Atom): void {
+  #reportLostLater(node: Atom): void {
     this.#options.env.defer(() => this.onNodeLost(node));
   }
 
@@ -402,10 +402,10 @@ export class NodeThread implements Outside {
     const { network } = this;
     // The source thread is about to end this relation with `noconnection`. If the signal went out on a new connection,
     // the other node would keep its side of the relation.
-    const isVoid = this.mesh.isBehind(source, node) && isOfRelation(control);
-    if (source !== 0 && !isVoid) this.farRelations.onOutgoing(source, node, control);
-    const hasRoom = isVoid || (network?.sendEncoded(node, control, payload) ?? true);
-    this.#accounts.took(source, node, bytes, hasRoom ? null : (network as Network).drained(node));
+    const isStale = this.mesh.isBehind(source, node) && isRelationControl(control);
+    if (source !== 0 && !isStale) this.remoteRelations.onOutgoing(source, node, control);
+    const isBelowHighWater = isStale || (network?.sendEncoded(node, control, payload) ?? true);
+    this.#accounts.received(source, node, bytes, isBelowHighWater ? null : (network as Network).drained(node));
     if (network === null) this.onNodeLost(node);
   }
 
@@ -428,7 +428,7 @@ export class NodeThread implements Outside {
 
   #onThreadLost(thread: number, reason: unknown): void {
     this.scheduler.relations.onThreadLost(thread, reason);
-    for (const { node, control, payload } of this.farRelations.take(thread, reason))
+    for (const { node, control, payload } of this.remoteRelations.take(thread, reason))
       this.network?.sendEncoded(node, control, payload);
     this.scheduler.spawner.onLost(thread);
     if (thread === this.#options.systemThread) this.#window.lostAll();

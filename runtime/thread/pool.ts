@@ -7,7 +7,7 @@ import { realEnv } from '../env.ts';
 import { messageOf, runtimeError, type QuorateError } from '../errors.ts';
 import { Exit, THREAD_EXIT } from '../term/exit-reason.ts';
 import { tuple } from '../term/tuple.ts';
-import { ENDED_IN_ORDER, type ThreadTask } from './control.ts';
+import { ENDED_NORMALLY, type ThreadTask } from './control.ts';
 
 /** The subset of piscina's interface that the node uses. */
 export interface Workers {
@@ -40,8 +40,8 @@ export interface ThreadPoolOptions {
 }
 
 /** How long to wait for Node.js to report why a thread has ended. */
-const WHY_MS = 3000;
-const UNTOLD = new Error(
+const EXIT_REPORT_TIMEOUT_MS = 3000;
+const UNREPORTED_EXIT = new Error(
   'worker terminated (it exited or ran out of memory), but pending I/O or an exit listener blocked its shutdown',
 );
 
@@ -75,7 +75,7 @@ export class ThreadPool {
       if (this.#running.get(thread) === running) this.#running.delete(thread);
       for (const reject of running.rejects) reject(error);
       if (running.stopping) return;
-      const cause: unknown = abort.signal.reason === UNTOLD ? UNTOLD : error.cause;
+      const cause: unknown = abort.signal.reason === UNREPORTED_EXIT ? UNREPORTED_EXIT : error.cause;
       this.#options.onLost(thread, running.killed ? Exit.killed : tuple(THREAD_EXIT, describeEnd(cause)), cause);
     });
   }
@@ -88,7 +88,7 @@ export class ThreadPool {
     try {
       const transferList = [task.control, ...task.ports.map(([, port]) => port)];
       // Piscina treats an uncaught `null` as success.
-      if ((await workers.run(task, { signal, transferList }).catch(asError)) !== ENDED_IN_ORDER) asError(null);
+      if ((await workers.run(task, { signal, transferList }).catch(asError)) !== ENDED_NORMALLY) asError(null);
     } finally {
       void this.#destroy(workers);
     }
@@ -123,7 +123,8 @@ export class ThreadPool {
    */
   onEnding(thread: number): void {
     const running = this.#running.get(thread);
-    if (running !== undefined) realEnv.setTimer(WHY_MS, () => running.abort.abort(UNTOLD), true);
+    if (running !== undefined)
+      realEnv.setTimer(EXIT_REPORT_TIMEOUT_MS, () => running.abort.abort(UNREPORTED_EXIT), true);
   }
 
   /** Marks the end of a thread as intended, so that it is not reported as a loss. */

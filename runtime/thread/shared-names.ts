@@ -168,12 +168,12 @@ export class SharedNames implements NameTable {
   /** Takes the lock. Each acquisition writes a different token, so a waiter can tell if the lock has changed hands. */
   #lock(): number {
     this.#lockCount = (this.#lockCount + 1) & 0xf_ffff;
-    const ticket = ((this.#lockCount << THREAD_BITS) | this.#options.thread) + 1;
+    const token = ((this.#lockCount << THREAD_BITS) | this.#options.thread) + 1;
     for (;;) {
-      const holder = Atomics.compareExchange(this.#ints, LOCK, 0, ticket);
-      if (holder === 0) return ticket;
+      const holder = Atomics.compareExchange(this.#ints, LOCK, 0, token);
+      if (holder === 0) return token;
       if (Atomics.wait(this.#ints, LOCK, holder, LOCK_ABANDONED_MS) !== 'timed-out') continue;
-      if (Atomics.compareExchange(this.#ints, LOCK, holder, ticket) === holder) return ticket;
+      if (Atomics.compareExchange(this.#ints, LOCK, holder, token) === holder) return token;
     }
   }
 

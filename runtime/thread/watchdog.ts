@@ -11,22 +11,22 @@
  * - [4] The longest heartbeat delay that the watcher has not yet read, in milliseconds.
  * - [5] 1 from the loss of the thread until its replacement is ready.
  */
-import { measureUtilisation, repeat, type Env, type TimerHandle } from '../env.ts';
+import { measureUtilization, repeat, type Env, type TimerHandle } from '../env.ts';
 
 const FIELDS = 6;
-const BEATS = 0;
-const UTILISATION = 1;
+const HEARTBEATS = 0;
+const UTILIZATION = 1;
 const PROCESSES = 2;
 const STUCK = 3;
 const LATE = 4;
-const AWAY = 5;
+const LOST = 5;
 
 export function createVitals(threads: number): SharedArrayBuffer {
   return new SharedArrayBuffer(threads * FIELDS * 8);
 }
 
 /** Starts the heartbeat of a thread, and returns a function that stops it. */
-export function startBeating(
+export function startHeartbeat(
   env: Env,
   shared: SharedArrayBuffer,
   thread: number,
@@ -34,21 +34,21 @@ export function startBeating(
   countProcesses: () => number,
 ): () => void {
   const vitals = new Float64Array(shared, thread * FIELDS * 8, FIELDS);
-  const utilisation = measureUtilisation();
+  const utilization = measureUtilization();
   let dueAt = 0;
-  vitals.fill(0, 0, AWAY);
-  const look = (): void => {
-    vitals[UTILISATION] = utilisation();
+  vitals.fill(0, 0, LOST);
+  const tick = (): void => {
+    vitals[UTILIZATION] = utilization();
     vitals[LATE] = Math.max(vitals[LATE] as number, env.now() - dueAt);
-    beat();
+    heartbeat();
   };
-  const beat = (): void => {
+  const heartbeat = (): void => {
     vitals[PROCESSES] = countProcesses();
-    vitals[BEATS] = (vitals[BEATS] as number) + 1;
+    vitals[HEARTBEATS] = (vitals[HEARTBEATS] as number) + 1;
     dueAt = env.now() + everyMs;
   };
-  beat();
-  const timer = repeat(everyMs, look);
+  heartbeat();
+  const timer = repeat(everyMs, tick);
   return () => timer.cancel();
 }
 
@@ -85,53 +85,55 @@ export class ThreadWatcher {
   readonly #vitals: Float64Array;
   readonly #watched = new Map<number, Watched>();
   readonly #timer: TimerHandle;
-  #lookedAt: number;
+  #polledAt: number;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
     this.#vitals = new Float64Array(options.vitals);
-    this.#lookedAt = options.env.now();
-    this.#timer = repeat(options.everyMs, () => this.#look());
+    this.#polledAt = options.env.now();
+    this.#timer = repeat(options.everyMs, () => this.#poll());
   }
 
   add(thread: number): void {
     this.#watched.set(thread, { beats: -1, silentMs: 0, isStuck: false, sinceMs: null });
-    this.#vitals[thread * FIELDS + AWAY] = 0;
+    this.#vitals[thread * FIELDS + LOST] = 0;
   }
 
   remove(thread: number): void {
     this.#watched.delete(thread);
     this.#vitals[thread * FIELDS + STUCK] = 0;
-    this.#vitals[thread * FIELDS + AWAY] = 1;
+    this.#vitals[thread * FIELDS + LOST] = 1;
   }
 
   silentMs(thread: number): number {
     const { beats, sinceMs = null } = this.#watched.get(thread) ?? {};
-    return sinceMs === null || beats !== this.#vitals[thread * FIELDS + BEATS] ? 0 : this.#options.env.now() - sinceMs;
+    return sinceMs === null || beats !== this.#vitals[thread * FIELDS + HEARTBEATS]
+      ? 0
+      : this.#options.env.now() - sinceMs;
   }
 
   stop(): void {
     this.#timer.cancel();
   }
 
-  #look(): void {
+  #poll(): void {
     const { env, everyMs, thresholdMs, thread, onLongSchedule } = this.#options;
     const now = env.now();
-    const sinceMs = now - this.#lookedAt;
-    this.#lookedAt = now;
-    const heldUpMs = sinceMs - everyMs / 2;
-    if (heldUpMs >= thresholdMs) onLongSchedule({ thread, durationMs: heldUpMs, ended: true });
+    const sinceMs = now - this.#polledAt;
+    this.#polledAt = now;
+    const blockedMs = sinceMs - everyMs / 2;
+    if (blockedMs >= thresholdMs) onLongSchedule({ thread, durationMs: blockedMs, ended: true });
     // If the watcher itself was late, or the machine was suspended, that time must not count against other threads.
     const countedMs = Math.min(sinceMs, 2 * everyMs);
-    for (const [watched, seen] of this.#watched) this.#lookAt(watched, seen, countedMs);
+    for (const [watched, seen] of this.#watched) this.#pollThread(watched, seen, countedMs);
   }
 
-  #lookAt(thread: number, seen: Watched, countedMs: number): void {
+  #pollThread(thread: number, seen: Watched, countedMs: number): void {
     const { everyMs, thresholdMs, onLongSchedule } = this.#options;
-    const beats = this.#vitals[thread * FIELDS + BEATS] as number;
+    const beats = this.#vitals[thread * FIELDS + HEARTBEATS] as number;
     if (beats === seen.beats) {
       seen.silentMs += countedMs;
-      if (seen.silentMs > 2 * everyMs) seen.sinceMs ??= this.#lookedAt - seen.silentMs;
+      if (seen.silentMs > 2 * everyMs) seen.sinceMs ??= this.#polledAt - seen.silentMs;
       // The block may have started up to one interval after the last heartbeat.
       if (seen.isStuck || seen.silentMs < thresholdMs + everyMs) return;
       seen.isStuck = true;
@@ -142,10 +144,10 @@ export class ThreadWatcher {
     const { isStuck, silentMs } = seen;
     Object.assign(seen, { beats, silentMs: 0, isStuck: false, sinceMs: null });
     this.#vitals[thread * FIELDS + STUCK] = 0;
-    const heldUpMs = (this.#vitals[thread * FIELDS + LATE] as number) + everyMs / 2;
+    const blockedMs = (this.#vitals[thread * FIELDS + LATE] as number) + everyMs / 2;
     this.#vitals[thread * FIELDS + LATE] = 0;
     if (isStuck) onLongSchedule({ thread, durationMs: silentMs, ended: true });
-    else if (heldUpMs >= thresholdMs) onLongSchedule({ thread, durationMs: heldUpMs, ended: true });
+    else if (blockedMs >= thresholdMs) onLongSchedule({ thread, durationMs: blockedMs, ended: true });
   }
 }
 
@@ -168,15 +170,16 @@ export class Placer {
   roundRobin(): number {
     for (let left = this.#threads.length; ; left--) {
       const thread = this.#threads[this.#turn++ % this.#threads.length] as number;
-      if (left === 1 || !this.isAway(thread)) return thread;
+      if (left === 1 || !this.isBeingReplaced(thread)) return thread;
     }
   }
 
   /** True if a worker thread was lost and its replacement is not ready yet. */
-  readonly isAway = (thread: number): boolean => thread <= (this.#threads.at(-1) as number) && this.isLost(thread);
+  readonly isBeingReplaced = (thread: number): boolean =>
+    thread <= (this.#threads.at(-1) as number) && this.isLost(thread);
 
   isLost(thread: number): boolean {
-    return this.#vitals[thread * FIELDS + AWAY] === 1;
+    return this.#vitals[thread * FIELDS + LOST] === 1;
   }
 
   /** Returns the least busy thread, in steps of 10%, with ties broken by process count. Blocked threads come last. */
@@ -194,9 +197,9 @@ export class Placer {
 
   #loadOf(thread: number): number {
     const at = thread * FIELDS;
-    if (this.isAway(thread)) return Infinity;
+    if (this.isBeingReplaced(thread)) return Infinity;
     if (this.#vitals[at + STUCK] === 1) return Number.MAX_VALUE;
-    const tenths = Math.round((this.#vitals[at + UTILISATION] as number) * 10);
+    const tenths = Math.round((this.#vitals[at + UTILIZATION] as number) * 10);
     return tenths * 2 ** 32 + (this.#vitals[at + PROCESSES] as number) + this.#placedOn(thread).count;
   }
 

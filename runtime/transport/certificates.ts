@@ -45,7 +45,7 @@ export type Report = (event: CertificateEvent) => void;
 const PEM = '-----BEGIN ';
 /** Matches each certificate up to the start of the next PEM block, so that truncated certificates are found too. */
 const CERTIFICATES = /(?<=^\uFEFF?)-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE(?! REQUEST)(?:(?!-----BEGIN )[^])*/gm;
-const LOOK_MS = 5000;
+const RELOAD_MS = 5000;
 const WEEK_MS = 7 * 24 * 3600 * 1000;
 
 /** Loads the options. Rejects with `bad_certificate` for an unreadable file, invalid PEM data or a mismatched key. */
@@ -141,8 +141,8 @@ const subjectOf = ({ subject }: X509Certificate): string => String(subject).repl
  * Rejects a renewed certificate that fails verification because of its dates, or in a role where the previous
  * certificate passes. Other failures are tolerated, because peers may trust a CA that this node does not.
  */
-async function assertRenews(former: Pems, next: Pems): Promise<void> {
-  const [before, after] = await Promise.all([rehearse(contextOf(former)), rehearse(contextOf(next))]);
+async function assertRenews(previous: Pems, next: Pems): Promise<void> {
+  const [before, after] = await Promise.all([trialHandshake(contextOf(previous)), trialHandshake(contextOf(next))]);
   const chain = chainOf(next);
   const dates = chain
     .filter((one) => !isValidNow(one))
@@ -189,12 +189,12 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
   let failure = { why: '', count: 0 };
   let isReading = false;
   let reported: CertificateEvent | null = null;
-  const tellExpiry = (): void => {
+  const reportExpiry = (): void => {
     const expiry = expiryOf(chain, pems);
     if (expiry !== null && !isDeepStrictEqual(expiry, reported)) report(expiry);
     reported = expiry;
   };
-  const look = async (): Promise<void> => {
+  const reload = async (): Promise<void> => {
     isReading = true;
     try {
       const read = await readParts({ ...pems, ...pems.files });
@@ -212,33 +212,33 @@ export function watchPems(first: Pems, onRenewed: (pems: Pems) => void, report: 
       if (++failure.count === 2) report({ code: 'tls_unreadable', detail: why });
     }
     isReading = false;
-    tellExpiry();
+    reportExpiry();
   };
-  tellExpiry();
-  return repeat(LOOK_MS, () => void (isReading || look()));
+  reportExpiry();
+  return repeat(RELOAD_MS, () => void (isReading || reload()));
 }
 
 // Certificates are validated with a trial handshake, because only OpenSSL knows which chain it builds and what it
 // requires of each certificate.
 
 /** OpenSSL's verification error for each role, or null if the certificate is trusted in that role. */
-type Distrust = Readonly<Record<'server' | 'client', string | null>>;
+type VerifyErrors = Readonly<Record<'server' | 'client', string | null>>;
 
 /** Runs an in-memory TLS handshake with this context on both sides. Host names are not verified. */
-async function rehearse(context: SecureContextOptions): Promise<Distrust> {
-  const [there, back] = [new PassThrough(), new PassThrough()];
+async function trialHandshake(context: SecureContextOptions): Promise<VerifyErrors> {
+  const [toServer, toClient] = [new PassThrough(), new PassThrough()];
   const lenient = { ...context, rejectUnauthorized: false };
   const server = createServer({ ...lenient, requestCert: true });
-  const socket = Duplex.from({ readable: back, writable: there });
+  const socket = Duplex.from({ readable: toClient, writable: toServer });
   const dialled = connect({ ...lenient, socket, checkServerIdentity: () => undefined });
   try {
     const accepting = new Promise<TLSSocket>((resolve, reject) => {
       dialled.on('error', reject);
       server.on('tlsClientError', reject).on('secureConnection', (secure) => resolve(secure.on('error', reject)));
-      server.emit('connection', Duplex.from({ readable: there, writable: back }));
+      server.emit('connection', Duplex.from({ readable: toServer, writable: toClient }));
     });
     const [accepted] = await Promise.all([accepting, once(dialled, 'secureConnect')]);
-    return { server: distrustOf(dialled), client: distrustOf(accepted) };
+    return { server: verifyErrorOf(dialled), client: verifyErrorOf(accepted) };
   } catch (error) {
     return { server: messageOf(error), client: messageOf(error) };
   } finally {
@@ -246,6 +246,6 @@ async function rehearse(context: SecureContextOptions): Promise<Distrust> {
   }
 }
 
-function distrustOf({ authorized, authorizationError }: TLSSocket): string | null {
+function verifyErrorOf({ authorized, authorizationError }: TLSSocket): string | null {
   return authorized ? null : String(authorizationError);
 }

@@ -106,7 +106,7 @@ class AcceptedConnection implements Connection {
   }
 
   onSecure(socket: TLSSocket): void {
-    const wrong = whatIsWrong(socket);
+    const wrong = verifyClient(socket);
     if (wrong === null) {
       this.#secure = new SocketConnection(socket, this.remote, {
         onOpen: () => undefined,
@@ -121,7 +121,7 @@ class AcceptedConnection implements Connection {
   }
 
   onFailure(error: Error): void {
-    this.#refuse({ code: 'tls_failed', detail: lastLine(error) });
+    this.#refuse({ code: 'tls_failed', detail: reasonOf(error) });
   }
 
   write(bytes: Uint8Array, onWritten?: () => void): boolean {
@@ -144,7 +144,7 @@ class AcceptedConnection implements Connection {
   }
 }
 
-function whatIsWrong(socket: TLSSocket): ConnectionFailure | null {
+function verifyClient(socket: TLSSocket): ConnectionFailure | null {
   // This check comes first because Node.js reports a resumed session as `authorized` even without a certificate.
   if (Object.keys(socket.getPeerCertificate()).length === 0) return { code: 'tls_no_certificate' };
   return socket.authorized ? null : { code: 'tls_bad_certificate', verifyError: String(socket.authorizationError) };
@@ -199,14 +199,14 @@ function dialFailure(
   const code = failure === null ? '' : String((failure as { code?: unknown }).code);
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return { code: 'tls_wrong_host' };
   if (code.includes('ALERT') || (secured && !answered))
-    return { code: 'tls_refused', alert: failure && lastLine(failure) };
+    return { code: 'tls_refused', alert: failure && reasonOf(failure) };
   if (code.startsWith('ERR_SSL') || (code === 'ECONNRESET' && !secured))
-    return { code: 'tls_failed', detail: lastLine(failure as Error) };
+    return { code: 'tls_failed', detail: reasonOf(failure as Error) };
   return distrusted ? { code: 'tls_bad_certificate', verifyError: code } : null;
 }
 
 /** OpenSSL's messages are long, colon-separated lists, so the short `reason` is preferred. */
-function lastLine(error: Error): string {
+function reasonOf(error: Error): string {
   const { reason } = error as { reason?: unknown };
   return typeof reason === 'string' ? reason : error.message;
 }

@@ -41,7 +41,7 @@ export function connectionError(failure: ConnectionFailure, remote: string, node
 /**
  * Whether a dial failed because this machine ran out of file descriptors. Such a failure says nothing about the peer.
  */
-export function isOutOfHandles(reason: CloseReason): boolean {
+export function isOutOfDescriptors(reason: CloseReason): boolean {
   return reason === 'emfile' || reason === 'enfile';
 }
 
@@ -49,7 +49,7 @@ export function isOutOfHandles(reason: CloseReason): boolean {
  * The reasons for a dial that this machine blocked, through a firewall rule, a route or a network that is down. Such a
  * failure says nothing about the peer.
  */
-export const BLOCKED_HERE: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
+export const LOCALLY_BLOCKED: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
 
 export interface ConnectionEvents {
   /** Called when a dialed connection is established. It is not called for accepted connections. */
@@ -129,4 +129,4 @@ export function addressOf(host: string): string {
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host;
 }
 
-export const EVERYWHERE: readonly string[] = ['0.0.0.0', '::', ''];
+export const WILDCARD_HOSTS: readonly string[] = ['0.0.0.0', '::', ''];

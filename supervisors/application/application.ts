@@ -40,10 +40,10 @@ import type { ChildSpec } from '../start/child-spec.ts';
 import type { ServerName } from '../start/names.ts';
 import { startClass } from '../start/start-class.ts';
 import { pidOf } from '../start/start.ts';
-import { inherit } from '../supervisor/orphans.ts';
+import { watchOrphans } from '../supervisor/orphans.ts';
 import type { SupervisorFlags } from '../supervisor/supervisor-flags.ts';
 import { Supervisor } from '../supervisor/supervisor.ts';
-import { afterEcho, holdErrors, lastStops } from './shutdown.ts';
+import { afterDuplicateWindow, holdErrors, stopBeforeExit } from './shutdown.ts';
 
 /** The options of `Application.start`. */
 export interface ApplicationOptions {
@@ -127,13 +127,13 @@ export class Application {
   #cause: Cause | null = null;
   #signalled = false;
   /** Pending while another signal would count as a duplicate of the first signal. */
-  #echo: Promise<void> | null = null;
+  #duplicateWindow: Promise<void> | null = null;
   #releaseErrors: (() => void) | undefined;
   /** Rejects on an uncaught error, because the code that threw it may never finish and must not be awaited. */
   #uncaught: Promise<never> = new Promise(() => undefined);
   #treesDown: Promise<StopReport> | null = null;
   /** Whether the node was stopped before the trees. */
-  #isCutShort = false;
+  #isNodeStopped = false;
   readonly #onSignal = (signal: NodeJS.Signals): void => this.#signal(signal);
 
   private constructor(
@@ -211,7 +211,7 @@ export class Application {
    * Source: OTP 25, `application:stop/1`.
    */
   stop(): Promise<ApplicationEnd> {
-    this.#tellToStop({ cause: 'stop', reason: undefined });
+    this.#requestStop({ cause: 'stop', reason: undefined });
     return this.ended;
   }
 
@@ -225,26 +225,26 @@ export class Application {
   }
 
   #signal(signal: NodeJS.Signals): void {
-    if (this.#echo !== null) return;
+    if (this.#duplicateWindow !== null) return;
     if (this.#signalled) {
       this.#log({ code: 'shutdown_forced', signal });
       this.#exit(SIGNAL_BASE + constants.signals[signal]);
       return;
     }
     this.#signalled = true;
-    this.#echo = new Promise<void>(afterEcho).then(() => void (this.#echo = null));
+    this.#duplicateWindow = new Promise<void>(afterDuplicateWindow).then(() => void (this.#duplicateWindow = null));
     draining.add(this);
     this.#log({ code: 'shutdown_requested', signal });
-    this.#tellToStop({ cause: 'signal', reason: signal });
+    this.#requestStop({ cause: 'signal', reason: signal });
   }
 
-  #tellToStop(cause: Cause): void {
+  #requestStop(cause: Cause): void {
     if (this.#cause !== null || this.#self === null) return;
     this.#cause = cause;
     this.#scheduler.send(this.#self.pid, this.#self.pid, STOP);
   }
 
-  async #drainWhenTold(self: Self): Promise<StopReport> {
+  async #drainOnRequest(self: Self): Promise<StopReport> {
     const ended = await self.receive((message) => message === STOP || this.#trees.isEndOfTree(message));
     if (ended !== STOP) {
       const { name, reason } = this.#trees.readEnd(ended);
@@ -252,7 +252,7 @@ export class Application {
       this.#log({ code: 'tree_exited', tree: name, reason: explainReason(reason).text });
     }
     // Calls to the trees fail from now on. An uncaught failure must not exit before the node has handed off its work.
-    if (lastStops.size > 0) this.#holdErrors();
+    if (stopBeforeExit.size > 0) this.#holdErrors();
     return this.#trees.stop(self);
   }
 
@@ -268,7 +268,7 @@ export class Application {
   }
 
   async #runUntilStopped(self: Self): Promise<ApplicationEnd> {
-    const cutShort = new Promise<StopReport>((resolve) =>
+    const nodeStopped = new Promise<StopReport>((resolve) =>
       onAbort(self.signal, () =>
         resolve({
           killed: [],
@@ -279,15 +279,15 @@ export class Application {
         }),
       ),
     );
-    this.#treesDown = Promise.race([cutShort, this.#drainWhenTold(self)]);
+    this.#treesDown = Promise.race([nodeStopped, this.#drainOnRequest(self)]);
     const { killed, failures } = await this.#treesDown;
-    this.#isCutShort = self.signal.aborted;
-    const speaksForProgram = listening.delete(this) || this.#options.exit === undefined;
-    if (speaksForProgram && this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
+    this.#isNodeStopped = self.signal.aborted;
+    const stopsOthers = listening.delete(this) || this.#options.exit === undefined;
+    if (stopsOthers && this.#cause?.cause === 'tree') this.#stopOthers(this.#cause);
     // `afterStop` may stop the node, which the other applications still need.
     if (draining.has(this)) for (const other of draining) await other.#treesDown;
     try {
-      if (!this.#isCutShort) await Promise.race([this.#uncaught, this.#options.afterStop?.()]);
+      if (!this.#isNodeStopped) await Promise.race([this.#uncaught, this.#options.afterStop?.()]);
     } catch (error) {
       failures.push(error);
     }
@@ -300,7 +300,7 @@ export class Application {
     for (const one of [this, ...listening]) {
       if (one.#scheduler !== this.#scheduler) continue;
       draining.add(one);
-      one.#tellToStop(cause);
+      one.#requestStop(cause);
     }
   }
 
@@ -324,13 +324,13 @@ export class Application {
     const code = Math.max(...ends.map(({ exitCode }) => exitCode));
     // With the node stopped, the event loop may be empty, and Node.js may exit before `#exit` is called.
     if (this.#options.exit === undefined) process.exitCode = code;
-    if (this.#isCutShort) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
+    if (this.#isNodeStopped) await sleep(this.#scheduler.env, NODE_STOP_MS, true);
     if (this.#options.exit === undefined) {
-      await Promise.allSettled(Array.from(lastStops, (one) => one.stop({ endsProgram: true })));
+      await Promise.allSettled(Array.from(stopBeforeExit, (one) => one.stop({ endsProgram: true })));
       this.#releaseErrors?.();
     }
     this.#scheduler.env.yieldTurn(() => {
-      void Promise.resolve(this.#echo).then(() => this.#unlisten());
+      void Promise.resolve(this.#duplicateWindow).then(() => this.#unlisten());
       this.#exit(code);
       this.#releaseErrors?.(); // This comes last, so that a custom `exit` can begin to stop the node first.
     });
@@ -389,7 +389,7 @@ interface StopReport {
 
 const STOP_TIMEOUT_MS = 30_000;
 /** How long `killTrees` waits for another thread to list a supervisor's children before it kills what it has found. */
-const SILENCE_MS = 250;
+const THREAD_REPLY_TIMEOUT_MS = 250;
 
 /** The supervision trees of an application. Each tree is a supervisor linked to the application's process. */
 class ApplicationTrees {
@@ -494,7 +494,7 @@ function createTree(self: Self, spec: ApplicationSpec, pid: Pid): Tree {
   const tree: Tree = { spec, pid, orphans: [] };
   const lives = (one: Pid): boolean => one.nodeAtom === pid.nodeAtom && scheduler.isAlive(one);
   const top = scheduler.find(pid);
-  if (top !== undefined) inherit(top, (more) => (tree.orphans = [...tree.orphans, ...more].filter(lives)));
+  if (top !== undefined) watchOrphans(top, (more) => (tree.orphans = [...tree.orphans, ...more].filter(lives)));
   return tree;
 }
 
@@ -503,21 +503,21 @@ async function killTrees(self: Self, tops: readonly Pid[]): Promise<void> {
   const { scheduler } = innerOf(self);
   const found = new Map<string, Pid>();
   let answers = 0;
-  const look = async (pid: Pid): Promise<void> => {
+  const visit = async (pid: Pid): Promise<void> => {
     if (found.has(pid.key)) return;
     found.set(pid.key, pid);
     // This fails for a process on another node or on a thread that has exited.
     const info = await scheduler.processInfo(pid).catch(() => undefined);
     answers += 1;
     if (info?.kind !== 'supervisor') return;
-    const ofItsInit = info.links.filter((one) => scheduler.find(one)?.server?.parent.equals(pid));
-    await Promise.all([...info.children, ...ofItsInit].map(look));
+    const startedByInit = info.links.filter((one) => scheduler.find(one)?.server?.parent.equals(pid));
+    await Promise.all([...info.children, ...startedByInit].map(visit));
   };
-  const whole = Promise.all(tops.map(look));
+  const whole = Promise.all(tops.map(visit));
   // Wait only while replies keep arriving, because another thread may be unresponsive.
   for (let before = -1; answers > before;) {
     before = answers;
-    await Promise.race([whole, sleep(scheduler.env, SILENCE_MS, true)]);
+    await Promise.race([whole, sleep(scheduler.env, THREAD_REPLY_TIMEOUT_MS, true)]);
   }
   for (const pid of found.values()) self.exit(pid, Exit.kill);
 }

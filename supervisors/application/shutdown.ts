@@ -7,16 +7,16 @@ import { hasCode } from '../../runtime/index.ts';
 import { logLine, realEnv, stderrLogger, writeLog } from '../../runtime/internal.ts';
 import { APPLICATION_LOG } from '../log-messages.ts';
 
-const ECHO_MS = 1000;
-const OF_STOP = ['stopped', 'no_bucket', 'no_node'];
+const DUPLICATE_SIGNAL_MS = 1000;
+const STOP_ERROR_CODES = ['stopped', 'no_bucket', 'no_node'];
 
 /**
  * Calls `then` when a signal no longer counts as a duplicate. A parent in the same process group, such as npm, forwards
  * a signal that this OS process has already received. The extra event loop turn reads any signal that arrived while the
  * thread was busy.
  */
-export function afterEcho(then: () => void): void {
-  realEnv.setTimer(ECHO_MS, () => realEnv.yieldTurn(then), true);
+export function afterDuplicateWindow(then: () => void): void {
+  realEnv.setTimer(DUPLICATE_SIGNAL_MS, () => realEnv.yieldTurn(then), true);
 }
 
 export interface Stoppable {
@@ -25,7 +25,7 @@ export interface Stoppable {
 }
 
 /** The nodes that must shut down gracefully before the library exits the OS process. */
-export const lastStops: Set<Stoppable> = new Set();
+export const stopBeforeExit: Set<Stoppable> = new Set();
 
 interface Holder {
   /** Whether the library will exit the OS process anyway. */
@@ -57,18 +57,18 @@ export function holdErrors(holder: Holder = {}): () => void {
 }
 
 function hold(error: unknown): void {
-  if (isOfStop(error) && [...holders].some((holder) => holder.endsProgram?.())) return;
+  if (isCausedByStop(error) && [...holders].some((holder) => holder.endsProgram?.())) return;
   if (held.length === 0) held.push(error);
-  outlive(error);
+  logUnlessCausedByStop(error);
   for (const holder of holders) holder.onHeld?.();
 }
 
 /** Logs an unrelated error immediately, because the OS process may exit before the error is rethrown. */
-export function outlive(error: unknown): void {
-  if (isOfStop(error)) return;
+export function logUnlessCausedByStop(error: unknown): void {
+  if (isCausedByStop(error)) return;
   writeLog(stderrLogger(), logLine(APPLICATION_LOG, '', { code: 'uncaught_during_shutdown', detail: inspect(error) }));
 }
 
-function isOfStop(error: unknown): boolean {
-  return [error, (error as Error | null)?.cause].some((one) => OF_STOP.some((code) => hasCode(one, code)));
+function isCausedByStop(error: unknown): boolean {
+  return [error, (error as Error | null)?.cause].some((one) => STOP_ERROR_CODES.some((code) => hasCode(one, code)));
 }

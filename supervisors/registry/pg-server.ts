@@ -168,7 +168,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const left = this.#local.removePid(pid);
     if (left.length === 0) return;
     this.#all.removePid(pid);
-    for (const { group, id } of left) this.#tell(LEAVE, group, [pid], id);
+    for (const { group, id } of left) this.#notify(LEAVE, group, [pid], id);
     const groups = left.map(({ group }) => group);
     this.#broadcast(tuple(LEAVE, this.self.pid, pid, groups));
   }
@@ -223,13 +223,13 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
       this.#all.remove(group, left);
       // Notify once for each occurrence of the group in the message.
       for (let at = 0; at < left.length; at += pids.length)
-        this.#tell(LEAVE, group, left.slice(at, at + pids.length), id);
+        this.#notify(LEAVE, group, left.slice(at, at + pids.length), id);
     }
   }
 
   #onDown({ ref, object, reason }: Down): void {
     if (!isPid(object)) return;
-    for (const watcher of [...this.#watchers.of(object)]) this.#forgetWatcher(watcher);
+    for (const watcher of [...this.#watchers.withPid(object)]) this.#removeWatcher(watcher);
     if (this.#monitors.get(object.key)?.ref.equals(ref) === true) return this.#onLocalEnd(object);
     const peer = this.#peers.get(object.key);
     if (peer === undefined) return;
@@ -254,18 +254,18 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
 
   #added(group: unknown, pids: readonly Pid[]): void {
     this.#all.add(group, pids);
-    this.#tell(JOIN, group, pids);
+    this.#notify(JOIN, group, pids);
   }
 
   #removed(group: unknown, pids: readonly Pid[]): void {
     this.#all.remove(group, pids);
-    this.#tell(LEAVE, group, pids);
+    this.#notify(LEAVE, group, pids);
   }
 
-  #tell(what: Atom, group: unknown, pids: readonly Pid[], ofGroup: string = canonicalId(group)): void {
+  #notify(what: Atom, group: unknown, pids: readonly Pid[], groupId: string = canonicalId(group)): void {
     if (pids.length === 0) return;
-    for (const id of [ALL_GROUPS, ofGroup]) {
-      for (const { ref, pid } of this.#watchers.under(id)) this.self.send(pid, tuple(ref, what, group, [...pids]));
+    for (const id of [ALL_GROUPS, groupId]) {
+      for (const { ref, pid } of this.#watchers.withKey(id)) this.self.send(pid, tuple(ref, what, group, [...pids]));
     }
   }
 
@@ -276,7 +276,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     return watcher.ref;
   }
 
-  #forgetWatcher(watcher: Watcher): void {
+  #removeWatcher(watcher: Watcher): void {
     this.#watchers.delete(watcher);
     this.#watchersByRef.delete(watcher.ref.key);
   }
@@ -285,7 +285,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const watcher = isRef(ref) ? this.#watchersByRef.get(ref.key) : undefined;
     if (watcher === undefined) return false;
     this.self.demonitor(watcher.monitor);
-    this.#forgetWatcher(watcher);
+    this.#removeWatcher(watcher);
     return OK;
   }
 }

@@ -1,5 +1,13 @@
 /** The public functions of process groups. Each function calls the local scope process in pg-server.ts. */
-import { definedOf, innerOf, invalidType, nameAtom, tuple2, tuple3, unwrapSelf } from '../../runtime/internal.ts';
+import {
+  withoutUndefined,
+  innerOf,
+  invalidType,
+  nameAtom,
+  tuple2,
+  tuple3,
+  unwrapSelf,
+} from '../../runtime/internal.ts';
 import { isPid, isRef, type Atom, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
 import { otpError } from '../errors.ts';
@@ -9,7 +17,7 @@ import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
 import { PgServer } from './pg-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
-import { markOf, noteAsked } from '../server/answer.ts';
+import { markOf, recordMark } from '../server/answer.ts';
 import { OK } from '../atoms.ts';
 
 /** The options of the `Pg` functions. */
@@ -65,7 +73,7 @@ export class Pg {
    * ```
    */
   static childSpec(scope: string | Atom = DEFAULT_SCOPE, options: Omit<ChildOptions, 'name'> = {}): ChildSpec {
-    return PgServer.childSpec(scope, { id: scope, ...definedOf(options), name: scope });
+    return PgServer.childSpec(scope, { id: scope, ...withoutUndefined(options), name: scope });
   }
 
   /**
@@ -223,7 +231,7 @@ function ask(options: PgOptions | undefined, request: unknown): Promise<unknown>
 async function askToMonitor<T>(self: Self, options: PgOptions | undefined, request: unknown): Promise<[Ref, T]> {
   const mark = innerOf(self).mailLast;
   const answer = (await ask({ ...options, self }, request)) as [Ref, T];
-  noteAsked(self, answer[0], mark);
+  recordMark(self, answer[0], mark);
   return answer;
 }
 

@@ -27,11 +27,11 @@ export class PidTable<Entry extends PidEntry> {
     removeFrom(this.#byPid, entry.pid.key, entry);
   }
 
-  under(id: string): ReadonlySet<Entry> {
+  withKey(id: string): ReadonlySet<Entry> {
     return this.#byId.get(id) ?? NONE;
   }
 
-  of(pid: Pid): ReadonlySet<Entry> {
+  withPid(pid: Pid): ReadonlySet<Entry> {
     return this.#byPid.get(pid.key) ?? NONE;
   }
 
@@ -39,8 +39,8 @@ export class PidTable<Entry extends PidEntry> {
    * Yields the entries of one process under one key. It scans the smaller index, because a key may have many processes
    * and a process may have many keys.
    */
-  *ofUnder(pid: Pid, id: string): Generator<Entry, void> {
-    const [own, others] = [this.of(pid), this.under(id)];
+  *withPidAndKey(pid: Pid, id: string): Generator<Entry, void> {
+    const [own, others] = [this.withPid(pid), this.withKey(id)];
     if (own.size <= others.size) {
       for (const entry of own) if (entry.id === id) yield entry;
     } else {

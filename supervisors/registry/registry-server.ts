@@ -105,7 +105,7 @@ export class RegistryServer extends GenServer<
   }
 
   override handleInfo(message: unknown, state: object): CastResult<object> {
-    if (isExit()(message)) this.#drop([...this.#entries.of((message as { pid: Pid }).pid)]);
+    if (isExit()(message)) this.#drop([...this.#entries.withPid((message as { pid: Pid }).pid)]);
     return Next.noreply(state);
   }
 
@@ -149,15 +149,15 @@ export class RegistryServer extends GenServer<
   /** Returns the owner of a unique key. A dead owner is ignored even if its EXIT has not been handled yet. */
   whereis(key: unknown): Pid | undefined {
     if (!this.#unique) throw notUnique();
-    return this.#living(this.#entries.under(canonicalId(key)))[0]?.pid;
+    return this.#living(this.#entries.withKey(canonicalId(key)))[0]?.pid;
   }
 
   lookup(key: unknown): RegistryEntry[] {
-    return this.#living(this.#entries.under(canonicalId(key))).map(({ pid, value }) => ({ pid, value }));
+    return this.#living(this.#entries.withKey(canonicalId(key))).map(({ pid, value }) => ({ pid, value }));
   }
 
   keysOf(pid: Pid): unknown[] {
-    return Array.from(this.#entries.of(pid), ({ key }) => key);
+    return Array.from(this.#entries.withPid(pid), ({ key }) => key);
   }
 
   #living(entries: ReadonlySet<KeyedEntry>): KeyedEntry[] {
@@ -169,7 +169,7 @@ export class RegistryServer extends GenServer<
     if (pid.nodeAtom !== this.self.nodeAtom) return tuple2(ERROR, tuple2(NOT_LOCAL, pid));
     const id = canonicalId(key);
     if (this.#unique) {
-      const [holder] = this.#entries.under(id);
+      const [holder] = this.#entries.withKey(id);
       if (holder !== undefined) {
         if (innerOf(this.self).scheduler.isAlive(holder.pid)) {
           return tuple2(ERROR, tuple2(ALREADY_REGISTERED, holder.pid));
@@ -181,20 +181,20 @@ export class RegistryServer extends GenServer<
     this.#entries.add({ id, key, pid, value });
     this.#count += 1;
     this.self.link(pid);
-    this.#tell(tuple(REGISTER, this.#name, key, pid, value));
+    this.#notify(tuple(REGISTER, this.#name, key, pid, value));
     return OK;
   }
 
   #unregister(key: unknown, pid: Pid): unknown {
-    const found = [...this.#entries.ofUnder(pid, canonicalId(key))];
+    const found = [...this.#entries.withPidAndKey(pid, canonicalId(key))];
     this.#drop(found);
-    const isLast = found.length > 0 && this.#entries.of(pid).size === 0;
+    const isLast = found.length > 0 && this.#entries.withPid(pid).size === 0;
     if (isLast && !this.#parents.some((one) => samePid(one, pid))) this.self.unlink(pid);
     return OK;
   }
 
   #update(key: unknown, pid: Pid, value: unknown): unknown {
-    for (const entry of this.#entries.ofUnder(pid, canonicalId(key))) entry.value = value;
+    for (const entry of this.#entries.withPidAndKey(pid, canonicalId(key))) entry.value = value;
     return OK;
   }
 
@@ -202,11 +202,11 @@ export class RegistryServer extends GenServer<
     for (const entry of entries) {
       this.#entries.delete(entry);
       this.#count -= 1;
-      this.#tell(tuple(UNREGISTER, this.#name, entry.key, entry.pid));
+      this.#notify(tuple(UNREGISTER, this.#name, entry.key, entry.pid));
     }
   }
 
-  #tell(message: unknown): void {
+  #notify(message: unknown): void {
     for (const listener of this.#listeners) {
       const pid = this.self.whereis(listener);
       if (pid !== undefined) this.self.send(pid, message);

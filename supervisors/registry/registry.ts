@@ -7,8 +7,8 @@
  */
 import {
   copyTerm,
-  definedOf,
-  givingWay,
+  withoutUndefined,
+  withTurnBudget,
   invalidType,
   nameAtom,
   runProcess,
@@ -121,7 +121,7 @@ export class Registry {
    */
   static childSpec(options: RegistryOptions, child: Omit<ChildOptions, 'name'> = {}): ChildSpec {
     const { name } = options;
-    return RegistryServer.childSpec(options, { id: name, ...definedOf(child), name });
+    return RegistryServer.childSpec(options, { id: name, ...withoutUndefined(child), name });
   }
 
   /**
@@ -317,7 +317,7 @@ function read<T>(
     const server = RegistryServer.onThisThread(self.whereis(registry));
     if (server !== undefined && direct !== undefined) {
       const found = copyTerm(direct(server, sent as typeof request)) as T;
-      return givingWay(self, () => found);
+      return withTurnBudget(self, () => found);
     }
     if (typeof registry !== 'string' && !isAtom(registry)) {
       throw invalidType('Registry', 'registry', 'the name of a registry on this node', registry);

@@ -1,7 +1,7 @@
 /** `Agent`: a server that holds a state and runs the functions that callers send to it. */
 import {
   copyTerm,
-  definedOf,
+  withoutUndefined,
   innerOf,
   invalidArgument,
   invalidType,
@@ -177,7 +177,7 @@ export class Agent {
     create: () => MaybePromise<State>,
     options: Omit<ChildOptions, 'thread' | 'node'> = {},
   ): ChildSpec {
-    return classChild(AgentServer, create, { id: 'Agent', ...definedOf(options) });
+    return classChild(AgentServer, create, { id: 'Agent', ...withoutUndefined(options) });
   }
 
   /**

@@ -12,7 +12,7 @@ export const ABANDONED: Atom = nameAtom('abandoned');
 const marks: WeakMap<Ref, { readonly asker: string; readonly mark: WeakRef<NonNullable<MailMark>> }> = new WeakMap();
 
 /** Records that every message with this reference will arrive after `mark`. */
-export function noteAsked(self: Self, ref: Ref, mark: MailMark): void {
+export function recordMark(self: Self, ref: Ref, mark: MailMark): void {
   if (mark !== null) marks.set(ref, { asker: self.pid.key, mark: new WeakRef(mark) });
 }
 
@@ -32,7 +32,7 @@ export function markOfAll(self: Self, asked: readonly { readonly ref: Ref }[]): 
 export function monitorForAnswer(self: Self, pid: Pid): Ref {
   const mark = innerOf(self).mailLast;
   const ref = self.monitor(pid, { alias: 'replyDemonitor' });
-  noteAsked(self, ref, mark);
+  recordMark(self, ref, mark);
   return ref;
 }
 
@@ -45,7 +45,7 @@ export function isOpen(self: Self, ref: Ref): boolean {
  * Whether a wait for a reply that was already consumed should fail immediately. Normally the wait times out, as in OTP.
  * It fails if it would never end, or if a concurrent receive of the same process may have taken the reply.
  */
-export function isToldOfLoss(self: Self, timeoutMs: number): boolean {
+export function failsIfTaken(self: Self, timeoutMs: number): boolean {
   return timeoutMs === Infinity || (timeoutMs > 0 && innerOf(self).waiting);
 }
 
@@ -56,7 +56,7 @@ export function createTakenError(): QuorateError {
 /** Resolves to null on timeout. May reject with `receive_pending` if the reply was already consumed. */
 export async function receiveAnswer<T>(self: Self, ref: Ref, match: Matcher<T>, timeoutMs: number): Promise<T | null> {
   const mark = markOf(self, ref);
-  if (isOpen(self, ref) || !isToldOfLoss(self, timeoutMs))
+  if (isOpen(self, ref) || !failsIfTaken(self, timeoutMs))
     return innerOf(self).receiveReply(mark, [ref], match, timeoutMs);
   return innerOf(self).takeFirst(match, mark) ?? Promise.reject(createTakenError());
 }

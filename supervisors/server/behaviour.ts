@@ -31,18 +31,18 @@ export interface CallOptions extends CallerOptions {
   readonly timeoutMs?: number;
 }
 
-export interface AnyBehaviour {
+export interface AnyBehavior {
   readonly '~types': ServerTypes<AnyCall, unknown, unknown>;
 }
 
 /** A server or state machine class. Each process constructs one instance, without arguments. */
-export interface BehaviourClass<B extends AnyBehaviour = AnyBehaviour> extends RunnableClass {
+export interface BehaviorClass<B extends AnyBehavior = AnyBehavior> extends RunnableClass {
   new (): B;
 }
 
-export type InstanceOf<T> = T extends new () => infer B ? B : AnyBehaviour;
+export type InstanceOf<T> = T extends new () => infer B ? B : AnyBehavior;
 
-export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
+export class Behavior<Requests extends AnyCall, Cast, InitArgs> {
   /** @internal Carries the types for inference. It does not exist at run time. */
   declare readonly '~types': ServerTypes<Requests, Cast, InitArgs>;
   #self: Self | null = null;
@@ -54,7 +54,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
   }
 
   /** @internal Binds an instance to its process. */
-  static enter(instance: Behaviour<AnyCall, unknown, unknown>, self: Self): void {
+  static enter(instance: Behavior<AnyCall, unknown, unknown>, self: Self): void {
     instance.#self = self;
   }
 
@@ -70,7 +70,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    *
    * Source: Elixir 1.14, the `child_spec/1` that `use GenServer` defines.
    */
-  static childSpec<T extends BehaviourClass>(
+  static childSpec<T extends BehaviorClass>(
     this: T,
     ...[args, options = {}, ...more]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
   ): SpecOfServer<InstanceType<T>> {
@@ -90,7 +90,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    *
    * @throws StartError (rejects) `already_started`, `ignore`, `timeout`, `start_failed`
    */
-  static startLink<T extends BehaviourClass>(
+  static startLink<T extends BehaviorClass>(
     this: T,
     ...[args, options]: StartArguments<ArgsOf<InstanceType<T>>>
   ): Promise<ServerPid<InstanceType<T>>> {
@@ -106,7 +106,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    *
    * Source: OTP 25, `gen_server:start/4`.
    */
-  static start<T extends BehaviourClass>(
+  static start<T extends BehaviorClass>(
     this: T,
     ...[args, options]: StartArguments<ArgsOf<InstanceType<T>>>
   ): Promise<ServerPid<InstanceType<T>>> {
@@ -126,7 +126,7 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
    *
    * @throws StartError (rejects) as `startLink` does; `badarg` outside a process
    */
-  static startMonitor<T extends BehaviourClass>(
+  static startMonitor<T extends BehaviorClass>(
     this: T,
     ...[args, options]: StartArguments<ArgsOf<InstanceType<T>>>
   ): Promise<Monitored<ServerPid<InstanceType<T>>>> {
@@ -193,12 +193,12 @@ export class Behaviour<Requests extends AnyCall, Cast, InitArgs> {
 }
 
 function startForPid(
-  behaviour: RunnableClass,
+  behavior: RunnableClass,
   args: unknown,
   options: StartOptions | undefined,
   link: boolean,
 ): Promise<unknown> {
-  return inProcess(options, `${behaviour.name}.start`, START_OPTIONS, async (self, outside) =>
-    pidOf(behaviour.name, await startClass(self, behaviour, args, options, link && !outside)),
+  return inProcess(options, `${behavior.name}.start`, START_OPTIONS, async (self, outside) =>
+    pidOf(behavior.name, await startClass(self, behavior, args, options, link && !outside)),
   );
 }

@@ -25,16 +25,16 @@ import {
   aliasOf,
   copyTerm,
   explainReason,
-  follower,
-  givingWay,
+  traceHooks,
+  withTurnBudget,
   innerOf,
   invalidArgument,
   invalidType,
-  isAnswerTo,
+  isReplyTo,
   isFrom,
   nameAtom,
   nameOf,
-  OF_REQUEST,
+  REQUEST_MONITOR,
   pidThread,
   samePid,
   textOf,
@@ -48,15 +48,15 @@ import {
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
-import { noteAsked } from './answer.ts';
+import { recordMark } from './answer.ts';
 import {
   holdLane,
-  isKeptName,
-  isRevived,
-  keptTerm,
-  sendToKept,
+  isRegistryName,
+  hasSuccessors,
+  registryNameTerm,
+  sendToRegistryName,
   successorOf,
-  targetOfKept,
+  resolveInOrder,
   type DirectRef,
   type GlobalName,
   type ViaName,
@@ -111,9 +111,9 @@ export function requestReply(
   timeoutMs: number,
   fail: Fail,
 ): Promise<unknown> {
-  if (follower !== null && label === GEN_CALL) {
+  if (traceHooks !== null && label === GEN_CALL) {
     const step = { kind: 'call', of: server, what: request } as const;
-    return follower.follow(step, askServer.bind(null, self, server, label, request, timeoutMs, fail));
+    return traceHooks.trace(step, askServer.bind(null, self, server, label, request, timeoutMs, fail));
   }
   return askServer(self, server, label, request, timeoutMs, fail);
 }
@@ -128,11 +128,11 @@ function askServer(
 ): Promise<unknown> {
   try {
     const target = resolveServer(self, server);
-    if (!(target instanceof Promise) && !isRevived(server))
+    if (!(target instanceof Promise) && !hasSuccessors(server))
       return askTarget(self, target, label, request, timeoutMs, fail);
     if (target instanceof Promise) target.catch(() => undefined); // Avoid an unhandled rejection if `copyTerm` throws.
     const copy = copyTerm(request);
-    return askPatiently(self, server as ViaName | GlobalName, target, timeoutMs, fail, (pid, leftMs, failNow) =>
+    return callWithLookup(self, server as ViaName | GlobalName, target, timeoutMs, fail, (pid, leftMs, failNow) =>
       askTarget(self, pid, label, copy, leftMs, failNow),
     );
   } catch (error) {
@@ -144,7 +144,7 @@ function askServer(
  * Calls a name that resolves asynchronously, or that moves to a successor when its process exits. After `noproc`, the
  * call is retried with the successor. The lookups and all attempts share `timeoutMs`.
  */
-async function askPatiently(
+async function callWithLookup(
   self: Self,
   server: ViaName | GlobalName,
   found: DirectRef | undefined | Promise<Pid | undefined>,
@@ -162,7 +162,7 @@ async function askPatiently(
     const release = next instanceof Promise ? holdLane(self, server) : null;
     let target: DirectRef | undefined;
     try {
-      target = next instanceof Promise ? await inTime(env, next, leftMs(), fail) : next;
+      target = next instanceof Promise ? await withTimeout(env, next, leftMs(), fail) : next;
     } finally {
       release?.();
       // A process that exited during the lookup must not resume, just as if it had been waiting for the reply.
@@ -182,7 +182,7 @@ async function askPatiently(
 }
 
 /** Applies the call's timeout to the name lookup. */
-function inTime<T>(env: Env, target: Promise<T>, timeoutMs: number, fail: Fail): Promise<T> {
+function withTimeout<T>(env: Env, target: Promise<T>, timeoutMs: number, fail: Fail): Promise<T> {
   if (timeoutMs === Infinity) return target;
   return new Promise((resolve, reject) => {
     const timer = env.setTimer(timeoutMs, () => reject(fail({ code: 'timeout', why: Exit.timeout, isUnsent: true })));
@@ -200,13 +200,13 @@ function askTarget(
 ): Promise<unknown> {
   try {
     if (target === undefined)
-      return givingWay<never>(self, () => Promise.reject(fail({ code: 'noproc', why: Exit.noproc })));
+      return withTurnBudget<never>(self, () => Promise.reject(fail({ code: 'noproc', why: Exit.noproc })));
     if (isPid(target) && samePid(target, self.pid)) throw fail({ code: 'calling_self', why: CALLING_SELF });
     const mark = innerOf(self).expectReply();
     const ref = sendRequestTo(self, target, label, request, true);
     // This function is not async, so that a call allocates only one promise.
     return innerOf(self).receiveRead(mark, ref, timeoutMs, (answer) =>
-      answer === null ? giveUp(self, ref, mark, target, fail) : readAnswer(answer as Tuple, target, fail),
+      answer === null ? onTimeout(self, ref, mark, target, fail) : readAnswer(answer as Tuple, target, fail),
     );
   } catch (error) {
     return Promise.reject(error as Error);
@@ -214,9 +214,9 @@ function askTarget(
 }
 
 /** Handles a timeout. A reply that arrived between the deadline and the removal of the alias is still used. */
-function giveUp(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: Fail): unknown {
+function onTimeout(self: Self, ref: Ref, mark: MailMark, target: DirectRef, fail: Fail): unknown {
   const isUnanswered = self.demonitor(ref, { flush: true, info: true });
-  const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
+  const isAnswer = (message: unknown): message is Tuple => isReplyTo(ref, message);
   const late = isUnanswered ? null : innerOf(self).takeFirst(isAnswer, mark);
   if (late !== null) return readAnswer(late, target, fail);
   throw fail({ code: 'timeout', why: Exit.timeout });
@@ -236,13 +236,13 @@ export function sendRequestTo(
 ): Ref {
   const isDirect = isAwaited && isPid(target);
   const mark = isAwaited ? null : innerOf(self).expectReply();
-  const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, OF_REQUEST);
-  noteAsked(self, ref, mark);
+  const ref = isDirect ? innerOf(self).monitorForCall(target) : self.monitor(target, REQUEST_MONITOR);
+  recordMark(self, ref, mark);
   const from = tuple2(caller, new ImproperList(ALIAS_HEAD, ref));
   try {
     const message = tuple3(label, from, request);
-    const context = follower === null || label !== GEN_CALL ? undefined : follower.carry();
-    if (isPid(target)) innerOf(self).sendMade(target, message, context);
+    const context = traceHooks === null || label !== GEN_CALL ? undefined : traceHooks.currentContext();
+    if (isPid(target)) innerOf(self).sendEnvelope(target, message, context);
     else innerOf(self).scheduler.send(innerOf(self).sender, target, message, context);
   } catch (error) {
     self.demonitor(ref, { flush: true });
@@ -289,7 +289,7 @@ function createNoServerError(given: unknown): QuorateError {
 /** Like `locate`, but also resolves `{ via }` and `{ global }` names. */
 export function resolveServer(self: Self, server: ServerRef): DirectRef | undefined | Promise<Pid | undefined> {
   if (isPid(server)) return server;
-  return isKeptName(server) ? targetOfKept(self, server) : locate(self, server);
+  return isRegistryName(server) ? resolveInOrder(self, server) : locate(self, server);
 }
 
 export type Place = 'thread' | 'node' | 'away';
@@ -306,7 +306,7 @@ export function placeOfTarget(self: Self, target: DirectRef | undefined): Place 
 
 /** Returns a server reference as it appears in an exit reason, where names are atoms. */
 export function serverTerm(server: ServerRef): unknown {
-  if (isKeptName(server)) return keptTerm(server);
+  if (isRegistryName(server)) return registryNameTerm(server);
   return typeof server === 'string' ? nameAtom(server) : unwrapSelf(server);
 }
 
@@ -359,15 +359,15 @@ function describeFailed(
 
 export function describeServer(server: ServerRef): string {
   if (isTuple(server)) return `${textOf(server[0])} on ${textOf(server[1])}`;
-  return nameOf(isKeptName(server) && 'via' in server ? server.name : unwrapSelf(server));
+  return nameOf(isRegistryName(server) && 'via' in server ? server.name : unwrapSelf(server));
 }
 
 /** Sends `{'$gen_cast', Message}`. A missing server is not an error. */
 export function castServer(self: Self, server: ServerRef, message: unknown): void {
-  if (isKeptName(server)) return sendToKept(self, server, tuple2(GEN_CAST, message));
+  if (isRegistryName(server)) return sendToRegistryName(self, server, tuple2(GEN_CAST, message));
   const target = locate(self, server);
   // With tracing enabled, send to the name, so that the span shows the name instead of the pid.
-  if (target !== undefined) self.send(follower === null ? target : server, tuple2(GEN_CAST, message));
+  if (target !== undefined) self.send(traceHooks === null ? target : server, tuple2(GEN_CAST, message));
 }
 
 /**
@@ -376,7 +376,7 @@ export function castServer(self: Self, server: ServerRef, message: unknown): voi
  */
 export function replyTo(self: Self, from: From, reply: unknown): void {
   const tag = from[1];
-  innerOf(self).sendMade(aliasOf(tag) ?? from[0], tuple2(tag, reply));
+  innerOf(self).sendEnvelope(aliasOf(tag) ?? from[0], tuple2(tag, reply));
 }
 
 /** `{Label, From, Request}`, as `requestReply` sends it. */

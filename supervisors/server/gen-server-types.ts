@@ -2,7 +2,7 @@
  * The parameter and result types of server callbacks, and the types that derive a call's reply from its request. A
  * server declares its calls as a union of `Call<Request, Reply>`. Only `Outcome` and `Next` exist at run time.
  */
-import { givenReason } from '../../runtime/internal.ts';
+import { normalizeReason } from '../../runtime/internal.ts';
 import type { Pid, TupleOf, Self } from '../../runtime/index.ts';
 import type { ChildSpec } from '../start/child-spec.ts';
 import type { DirectRef, GlobalName, ViaName } from '../start/names.ts';
@@ -111,7 +111,7 @@ export class Outcome<Kind extends OutcomeKind = OutcomeKind, State = unknown, Re
     this.kind = kind;
     this.state = state;
     this.reply = reply;
-    this.reason = givenReason(reason);
+    this.reason = normalizeReason(reason);
     this.after = after;
   }
 }

@@ -6,9 +6,9 @@
  * - The loop replaces the state only with the result of a callback, or on `replaceState`.
  * - A call that has timed out never receives its reply.
  */
-import { givingWay, nameAtom, ProcessError, type OptionNames } from '../../runtime/internal.ts';
+import { withTurnBudget, nameAtom, ProcessError, type OptionNames } from '../../runtime/internal.ts';
 import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { Behaviour, type BehaviourClass, type CallOptions, type InstanceOf } from './behaviour.ts';
+import { Behavior, type BehaviorClass, type CallOptions, type InstanceOf } from './behaviour.ts';
 import { callServer, resolveServer } from './call.ts';
 import {
   CALL_OPTIONS,
@@ -47,7 +47,7 @@ import type { Starter } from '../start/start.ts';
 export type AnyServer = GenServer<unknown, AnyCall, unknown, unknown, unknown>;
 
 /** A server class. Each process constructs one instance, without arguments. */
-export type ServerClass<Server extends AnyServer = AnyServer> = BehaviourClass<Server>;
+export type ServerClass<Server extends AnyServer = AnyServer> = BehaviorClass<Server>;
 
 /**
  * A process that owns a state and handles calls and casts one at a time. Extend this class and override its callbacks.
@@ -87,7 +87,7 @@ export class GenServer<
   Cast = unknown,
   Info = unknown,
   InitArgs = void,
-> extends Behaviour<Requests, Cast, InitArgs> {
+> extends Behavior<Requests, Cast, InitArgs> {
   /**
    * Runs first in the new process and returns the initial state. The start waits for it. The default state is
    * undefined.
@@ -176,7 +176,7 @@ export class GenServer<
   /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     const server = new this<unknown, AnyCall, unknown, unknown, unknown>();
-    Behaviour.enter(server, self);
+    Behavior.enter(server, self);
     return runServer(self, server, args, starter, name);
   }
 
@@ -193,7 +193,7 @@ export class GenServer<
   static whereis(server: ServerRef, options?: CallerOptions): Promise<Pid | undefined> {
     return inProcess(options, 'GenServer.whereis', CALLER_OPTIONS, async (self) => {
       const found = await resolveServer(self, server);
-      return givingWay(self, () => (isPid(found) ? found : undefined));
+      return withTurnBudget(self, () => (isPid(found) ? found : undefined));
     });
   }
 

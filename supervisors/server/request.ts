@@ -4,12 +4,12 @@
  */
 import { otpError } from '../errors.ts';
 import {
-  answeredBy,
+  requestRefOf,
   copyTerm,
   innerOf,
-  isAnswerTo,
-  keepFollowed,
-  Line,
+  isReplyTo,
+  keepTraceContext,
+  FifoSet,
   nameAtom,
   tuple2,
 } from '../../runtime/internal.ts';
@@ -20,7 +20,7 @@ import { abandon, receiveAnswer } from './answer.ts';
 import { replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 
-const GIVE_UP: Atom = nameAtom('$giveUp');
+const ABANDON: Atom = nameAtom('$giveUp');
 
 declare const replyType: unique symbol;
 
@@ -49,7 +49,7 @@ export function sendRequestFrom(self: Self, server: ServerRef, request: unknown)
     target.catch(() => undefined); // The relay exits with this error.
     const copy = copyTerm(request); // If this throws, the lane is not held yet.
     const onSent = holdLane(self, server as ViaName | GlobalName);
-    const relay = self.spawn(keepFollowed((own) => relayRequest(own, self, target, onSent)));
+    const relay = self.spawn(keepTraceContext((own) => relayRequest(own, self, target, onSent)));
     return { ref: sendRequestTo(self, relay, GEN_CALL, copy), server: serverTerm(server), relay };
   }
   const ref = target === undefined ? null : sendRequestTo(self, target, GEN_CALL, request);
@@ -72,9 +72,11 @@ async function relayRequest(
   const ref = await target
     .then((pid) => sendRequestTo(own, pid ?? own.exit(Exit.noproc), GEN_CALL, request, false, caller.pid))
     .finally(onSent);
-  const isLeft = isDown(own.monitor(caller.pid));
-  const answer = await own.receive((message) => isAnswerTo(ref, message) || isLeft(message) || message === GIVE_UP);
-  if (!isAnswerTo(ref, answer)) return;
+  const isCallerDown = isDown(own.monitor(caller.pid));
+  const answer = await own.receive(
+    (message) => isReplyTo(ref, message) || isCallerDown(message) || message === ABANDON,
+  );
+  if (!isReplyTo(ref, answer)) return;
   if (answer.length === 2) replyTo(own, from, answer[1]);
   else own.exit(answer[4]);
 }
@@ -82,7 +84,7 @@ async function relayRequest(
 /** Abandons the request, so that its reply is never delivered. */
 function giveUp(self: Self, { ref, relay, server }: RequestId): void {
   if (ref !== null && !abandon(self, ref, server)) self.demonitor(ref, { flush: true });
-  if (relay !== undefined) self.send(relay, GIVE_UP);
+  if (relay !== undefined) self.send(relay, ABANDON);
 }
 
 /**
@@ -96,7 +98,7 @@ function giveUp(self: Self, { ref, relay, server }: RequestId): void {
  * Source: OTP 25, `gen_server:check_response/2`.
  */
 export function checkResponse<Reply>(message: unknown, id: RequestId<Reply>): Response<Reply> | undefined {
-  if (id.ref === null || !isAnswerTo(id.ref, message)) return undefined;
+  if (id.ref === null || !isReplyTo(id.ref, message)) return undefined;
   if (message.length === 2) return { kind: 'reply', reply: message[1] as Reply };
   return { kind: 'failed', reason: message[4], server: id.relay === undefined ? message[3] : id.server };
 }
@@ -109,7 +111,7 @@ export async function waitResponseIn<Reply>(
 ): Promise<Response<Reply> | undefined> {
   const { ref } = id;
   if (ref === null) return { kind: 'failed', reason: Exit.noproc, server: id.server };
-  const isAnswer = (message: unknown): message is Tuple => isAnswerTo(ref, message);
+  const isAnswer = (message: unknown): message is Tuple => isReplyTo(ref, message);
   const answer = await receiveAnswer(self, ref, isAnswer, timeoutMs);
   return answer === null ? undefined : checkResponse(answer, id);
 }
@@ -139,7 +141,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
   readonly #requests = new Map<RequestId<Reply>, Label>();
   readonly #byRef = new Map<string, RequestId<Reply>>();
   /** The requests whose server name was not registered. */
-  readonly #unsent = new Line<RequestId<Reply>>();
+  readonly #unsent = new FifoSet<RequestId<Reply>>();
 
   /** The number of requests in the collection. */
   get size(): number {
@@ -205,7 +207,7 @@ export class RequestCollection<Label = unknown, Reply = unknown> {
     // Yield to the event loop. Otherwise a polling caller would block the code that adds the next request.
     if (this.size === 0)
       return new Promise((resolve) => innerOf(self).scheduler.env.yieldTurn(() => resolve(undefined)));
-    const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(answeredBy(message)?.key ?? '');
+    const idOf = (message: unknown): RequestId<Reply> | undefined => this.#byRef.get(requestRefOf(message)?.key ?? '');
     const isAny = (message: unknown): message is Tuple => idOf(message) !== undefined;
     // Use an exclusive receive. A concurrent receive would take the responses that arrive between two waits.
     const answer = await self.receive(isAny, { timeoutMs, otherwise: null });

@@ -80,6 +80,6 @@ export function refuseWaitingCalls(self: Self): void {
   if (!inner.alive) return;
   for (const [, [, tag]] of inner.takeAll((message) => isRequest(message, GEN_CALL), null)) {
     const alias = aliasOf(tag);
-    if (alias !== undefined) inner.sendMade(alias, createDown(alias, self.pid, Exit.noproc, DOWN));
+    if (alias !== undefined) inner.sendEnvelope(alias, createDown(alias, self.pid, Exit.noproc, DOWN));
   }
 }

@@ -22,10 +22,10 @@ import {
 } from '../../runtime/index.ts';
 import {
   assertAlive,
-  follower,
+  traceHooks,
   GEN_CALL,
-  givingWay,
-  hurryTo,
+  withTurnBudget,
+  flushTo,
   innerOf,
   isCast,
   isCleanExit,
@@ -35,8 +35,8 @@ import {
   reasonOf,
   samePid,
   tuple2,
-  type Follower,
-  type ServerFace,
+  type TraceHooks,
+  type ServerInfo,
 } from '../../runtime/internal.ts';
 import { BAD_RETURN_VALUE, EXIT, IGNORE, OK, SYSTEM, TIMEOUT } from '../atoms.ts';
 import type { ServerName } from '../start/names.ts';
@@ -59,7 +59,7 @@ export interface ServerCallbacks {
   readonly face?: Face;
 }
 
-export interface Face extends Pick<ServerFace, 'name' | 'kind'> {
+export interface Face extends Pick<ServerInfo, 'name' | 'kind'> {
   /** For crash reports: the last step and its state, if one message can cause several steps. */
   readonly lastStep?: () => ServerDetails | null;
 }
@@ -98,7 +98,7 @@ export async function runServer(
   return running.run();
 }
 
-class ServerProcess implements ServerFace, SystemTarget {
+class ServerProcess implements ServerInfo, SystemTarget {
   readonly self: Self;
   readonly parent: Pid;
   state: unknown = undefined;
@@ -129,7 +129,7 @@ class ServerProcess implements ServerFace, SystemTarget {
     return this.kind === 'supervisor' ? (this.#server.childPids?.() ?? []) : [];
   }
 
-  get kind(): ServerFace['kind'] {
+  get kind(): ServerInfo['kind'] {
     return this.#server.face?.kind ?? 'server';
   }
 
@@ -171,7 +171,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   async run(): Promise<never> {
     for (let inRow = 0; ;) {
       while (this.#continuation !== NONE) {
-        const pending = givingWay<void | null>(this.self, () => {
+        const pending = withTurnBudget<void | null>(this.self, () => {
           assertAlive(this.self);
           return this.#continue();
         });
@@ -181,7 +181,7 @@ class ServerProcess implements ServerFace, SystemTarget {
       inRow = queued === null ? 0 : inRow + 1;
       const message = queued ?? (await this.#next());
       assertAlive(this.self);
-      const pending = follower === null ? this.#handle(message) : this.#handleFollowed(message, follower);
+      const pending = traceHooks === null ? this.#handle(message) : this.#handleFollowed(message, traceHooks);
       if (pending === null) continue;
       await (this.pendingCallback = pending);
       this.pendingCallback = null;
@@ -209,10 +209,10 @@ class ServerProcess implements ServerFace, SystemTarget {
   }
 
   /** A trace follows a request into the server, except into the store's servers, which serve many callers at once. */
-  #handleFollowed(message: unknown, by: Follower): Promise<void> | null {
+  #handleFollowed(message: unknown, by: TraceHooks): Promise<void> | null {
     const { context, isInternal } = innerOf(this.self);
     if (context === undefined || isInternal) return this.#handle(message);
-    return by.follow({ kind: 'handle', of: this.name, what: message, context }, () => this.#handle(message));
+    return by.trace({ kind: 'handle', of: this.name, what: message, context }, () => this.#handle(message));
   }
 
   /** Returns null if the message was handled synchronously. Otherwise returns a promise, which rejects on an exit. */
@@ -256,7 +256,7 @@ class ServerProcess implements ServerFace, SystemTarget {
   #continue(): Promise<void> | null {
     const term = this.#continuation;
     this.#continuation = NONE;
-    if (this.#from !== null) hurryTo(this.self, this.#from[0]);
+    if (this.#from !== null) flushTo(this.self, this.#from[0]);
     this.#from = null;
     try {
       return this.#take(this.#server.handleContinue(term, this.state));

@@ -18,7 +18,7 @@ import {
   describeTerm,
   equalTerms,
   explainReason,
-  givenReason,
+  normalizeReason,
   innerOf,
   nameAtom,
   NodeLocal,
@@ -29,7 +29,7 @@ import {
 import { ERROR, NOTSUP, OK, SYSTEM } from '../atoms.ts';
 import { otpError, type CallError, type CallErrorCode } from '../errors.ts';
 import { CALL_OPTIONS, inProcess, type CallerOptions } from '../start/caller.ts';
-import { isKeptName, type DirectRef } from '../start/names.ts';
+import { isRegistryName, type DirectRef } from '../start/names.ts';
 import {
   CALLING_SELF,
   createCallError,
@@ -53,7 +53,7 @@ const SYSTEM_TIMEOUT_MS = 5000;
  * How long the helper of a stop outlives a timeout, because it may not have sent its request yet. A longer time would
  * risk stopping a different process that has taken over the name.
  */
-const ASKING_MS = 100;
+const HELPER_GRACE_MS = 100;
 
 /** The options of `getState` and the other system requests. */
 export interface SystemOptions extends CallerOptions {
@@ -272,9 +272,9 @@ export async function stopServer(
   timeoutMs: number = Infinity,
 ): Promise<void> {
   if (isOptions(given)) throw otpError('stop_options_as_reason', {});
-  const reason = givenReason(given);
+  const reason = normalizeReason(given);
   // Validate the reference here, so that the caller gets the error and not the helper.
-  if (!isKeptName(server)) locate(self, server);
+  if (!isRegistryName(server)) locate(self, server);
   const mark = innerOf(self).expectReply();
   /** Holds the error of a failed name lookup, in which case no request is sent. */
   const lookup: { failure?: unknown } = {};
@@ -294,7 +294,8 @@ export async function stopServer(
     self.demonitor(monitor, { flush: true });
     const { scheduler } = innerOf(self);
     const asker = scheduler.find(helper);
-    if (asker !== undefined) scheduler.env.setTimer(ASKING_MS, () => scheduler.terminate(asker, Exit.normal), true);
+    if (asker !== undefined)
+      scheduler.env.setTimer(HELPER_GRACE_MS, () => scheduler.terminate(asker, Exit.normal), true);
     throw stopError('timeout', Exit.timeout, server, timeoutMs);
   }
   if ('failure' in lookup) throw lookup.failure;

@@ -9,10 +9,10 @@ import {
   copyInner,
   copyTerm,
   currentSelf,
-  givingWay,
+  withTurnBudget,
   innerOf,
-  keepFollowed,
-  nobodyOf,
+  keepTraceContext,
+  placeholderPid,
   runProcess,
   scheduler,
   withScheduler,
@@ -47,9 +47,9 @@ export function inProcess<T>(
     const self = options?.self ?? currentSelf();
     if (self !== undefined && innerOf(self).alive) return fn(self, false, message);
     // The call of a dead process fails immediately, so a retry loop must yield to the event loop.
-    if (self !== undefined) return givingWay(self, () => fn(self, false, message)) as Promise<T>;
+    if (self !== undefined) return withTurnBudget(self, () => fn(self, false, message)) as Promise<T>;
     const copy = copyTerm(message);
-    return withScheduler((at) => runProcess(at, (own) => fn(standIn(own), true, copy)));
+    return withScheduler((at) => runProcess(at, (own) => fn(asExternalCaller(own), true, copy)));
   } catch (error) {
     return Promise.reject(error as Error);
   }
@@ -84,7 +84,7 @@ export function withCaller<T>(
   const self = options?.self ?? currentSelf();
   if (self !== undefined) return fn(self, message);
   const copy = copyInner(message) as T;
-  scheduler().spawn(keepFollowed((own) => fn(standIn(own), copy)));
+  scheduler().spawn(keepTraceContext((own) => fn(asExternalCaller(own), copy)));
 }
 
 /** Validates the options before anything is sent. */
@@ -94,8 +94,8 @@ function assertGiven(options: object, names: OptionNames, what: string): void {
 }
 
 /** For message ordering, all code on a thread that runs outside a process counts as one sender. */
-function standIn(self: Self): Self {
+function asExternalCaller(self: Self): Self {
   const inner = innerOf(self);
-  inner.duty = nobodyOf(inner.scheduler);
+  inner.duty = placeholderPid(inner.scheduler);
   return self;
 }

@@ -3,7 +3,7 @@
  * names the child, the field, the invalid value and the expected value.
  */
 import {
-  definedOf,
+  withoutUndefined,
   describeTerm,
   hasFields,
   isSendable,
@@ -113,7 +113,7 @@ export interface ChildOptions extends Partial<Omit<ChildSpec, 'start'>>, StartPl
 /** Returns the child spec for a class. The default id is the name of the class. */
 export function classChild(server: RunnableClass, args: unknown, options: ChildOptions): ChildSpec {
   const { name: _name, thread: _thread, node: _node, ...spec } = options;
-  return { id: server.name, start: { server, args, ...placeOf(options) }, ...definedOf(spec) };
+  return { id: server.name, start: { server, args, ...placeOf(options) }, ...withoutUndefined(spec) };
 }
 
 /** Returns the `StartPlace` fields that are defined. */
@@ -138,10 +138,10 @@ export interface CheckedSpec {
 
 const SHUTDOWN_MS_DEFAULT = 5000;
 
-export const RESTARTS: Words<Restart> = createWords(['permanent', 'transient', 'temporary']);
-export const CHILD_TYPES: Words<ChildType> = createWords(['worker', 'supervisor']);
-const SHUTDOWNS: Words<'brutalKill' | 'infinity'> = createWords(['brutalKill', 'infinity']);
-export const AUTO_SHUTDOWNS: Words<AutoShutdown> = createWords(['never', 'anySignificant', 'allSignificant']);
+export const RESTARTS: EnumTable<Restart> = createEnumTable(['permanent', 'transient', 'temporary']);
+export const CHILD_TYPES: EnumTable<ChildType> = createEnumTable(['worker', 'supervisor']);
+const SHUTDOWNS: EnumTable<'brutalKill' | 'infinity'> = createEnumTable(['brutalKill', 'infinity']);
+export const AUTO_SHUTDOWNS: EnumTable<AutoShutdown> = createEnumTable(['never', 'anySignificant', 'allSignificant']);
 
 const FUN: Atom = nameAtom('fun');
 const DYNAMIC: Atom = nameAtom('dynamic');
@@ -182,10 +182,10 @@ export function checkChildSpec(given: unknown, autoShutdown: AutoShutdown | null
       'a function (not a class), { module, exported, args }, or { server, args } with a class that extends GenServer';
     throw specError('start', fields['start'], right, tagged('invalid_mfa', fields['start']), id);
   }
-  const restart = readWord(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
+  const restart = readEnum(RESTARTS, 'restart', fields, 'permanent', 'invalid_restart_type', id);
   const { significant: isSignificant = false, modules: named = modulesOf(start) } = fields;
   const significant = readSignificant(isSignificant, restart, autoShutdown, id);
-  const type = readWord(CHILD_TYPES, 'type', fields, 'worker', 'invalid_child_type', id);
+  const type = readEnum(CHILD_TYPES, 'type', fields, 'worker', 'invalid_child_type', id);
   const shutdown = readShutdown(fields['shutdown'], type, id);
   const modules = readModules(named, id);
   return { id, start, restart, significant, type, shutdown, modules };
@@ -297,8 +297,8 @@ function nameOf(value: unknown): string | undefined {
   return isAtom(value) ? value.name : typeof value === 'string' ? value : undefined;
 }
 
-function readWord<W extends string>(
-  words: Words<W>,
+function readEnum<W extends string>(
+  table: EnumTable<W>,
   field: string,
   fields: Record<string, unknown>,
   otherwise: W,
@@ -307,9 +307,9 @@ function readWord<W extends string>(
 ): W {
   const value = fields[field];
   if (value === undefined) return otherwise;
-  const word = words.read(value);
-  if (word === undefined) throw specError(field, value, words.describe(), tagged(reason, value), id);
-  return word;
+  const option = table.read(value);
+  if (option === undefined) throw specError(field, value, table.describe(), tagged(reason, value), id);
+  return option;
 }
 
 function readSignificant(value: unknown, restart: Restart, autoShutdown: AutoShutdown | null, id: unknown): boolean {
@@ -379,30 +379,30 @@ function describeFound(value: unknown): string {
   return typeof value === 'function' ? `function ${value.name}` : describeTerm(value);
 }
 
-export interface Words<W extends string> {
+export interface EnumTable<W extends string> {
   readonly all: readonly W[];
   /** Accepts `'oneForOne'`, `'one_for_one'` or the atom. Returns undefined for any other value. */
   read(value: unknown): W | undefined;
-  term(word: W): Atom;
+  term(option: W): Atom;
   /** Lists the values for an error message: `'a', 'b' or 'c'`. */
   describe(): string;
 }
 
 /** Creates a table that maps option strings ('oneForOne') to OTP's atoms (`one_for_one`) and back. */
-export function createWords<const W extends string>(all: readonly W[]): Words<W> {
+export function createEnumTable<const W extends string>(all: readonly W[]): EnumTable<W> {
   const known = new Map<string, W>();
   const terms = new Map<W, Atom>();
-  for (const word of all) {
-    const snake = word.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    known.set(word, word);
-    known.set(snake, word);
-    terms.set(word, nameAtom(snake));
+  for (const option of all) {
+    const snake = option.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    known.set(option, option);
+    known.set(snake, option);
+    terms.set(option, nameAtom(snake));
   }
-  const quoted = all.map((word) => `'${word}'`);
+  const quoted = all.map((option) => `'${option}'`);
   return {
     all,
     read: (value) => known.get(isAtom(value) ? value.name : typeof value === 'string' ? value : ''),
-    term: (word) => terms.get(word) as Atom,
+    term: (option) => terms.get(option) as Atom,
     describe: () => `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1) ?? ''}`,
   };
 }

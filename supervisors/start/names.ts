@@ -14,7 +14,7 @@ import {
   invalidArgument,
   isThenable,
   nameAtom,
-  sendFollowed,
+  sendTraced,
   tuple2,
   tuple3,
   type Scheduler,
@@ -100,7 +100,7 @@ function refuseGlobal(name: unknown): never {
 }
 
 /** Whether the reference is a `{ via }` or `{ global }` name. */
-export function isKeptName(ref: DirectRef | Self | ViaName | GlobalName): ref is ViaName | GlobalName {
+export function isRegistryName(ref: DirectRef | Self | ViaName | GlobalName): ref is ViaName | GlobalName {
   return !isPid(ref) && typeof ref === 'object' && (ref as unknown) !== null && ('via' in ref || 'global' in ref);
 }
 
@@ -124,25 +124,25 @@ function keyOf(ref: ViaName | GlobalName): unknown {
 }
 
 /** Looks up the owner of a name in its registry. @throws `no_global_registry` */
-export function whereisKept(ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
+export function whereisInRegistry(ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
   const found = registryOf(ref).whereis(keyOf(ref));
   return isThenable(found) ? Promise.resolve(found) : found;
 }
 
 /** Whether the name's registry provides a successor when the owner exits. */
-export function isRevived(ref: DirectRef | Self | ViaName | GlobalName): boolean {
-  return isKeptName(ref) && registryOf(ref).after !== undefined;
+export function hasSuccessors(ref: DirectRef | Self | ViaName | GlobalName): boolean {
+  return isRegistryName(ref) && registryOf(ref).after !== undefined;
 }
 
 /** Returns the next owner of the name, or undefined if its registry provides no successors. */
 export function successorOf(ref: DirectRef | Self | ViaName | GlobalName, gone: Pid): Pid | undefined | Promise<Pid> {
-  return isKeptName(ref) ? registryOf(ref).after?.(keyOf(ref), gone) : undefined;
+  return isRegistryName(ref) ? registryOf(ref).after?.(keyOf(ref), gone) : undefined;
 }
 
 /** Like `whereisInRegistry`, but also waits until the earlier messages of `self` to this name have been sent. */
-export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
-  const found = whereisKept(ref);
-  const lanes = onTheirWay.get(innerOf(self).scheduler);
+export function resolveInOrder(self: Self, ref: ViaName | GlobalName): Pid | undefined | Promise<Pid | undefined> {
+  const found = whereisInRegistry(ref);
+  const lanes = pendingSends.get(innerOf(self).scheduler);
   const before = lanes === undefined || lanes.size === 0 ? undefined : lanes.get(laneOf(self, ref));
   return before === undefined ? found : Promise.all([found, before]).then(([pid]) => pid);
 }
@@ -151,7 +151,7 @@ export function targetOfKept(self: Self, ref: ViaName | GlobalName): Pid | undef
  * For each lane, a promise that resolves when the messages that await a lookup have been sent. There is one lane per
  * sender and name, so that a slow lookup does not delay other names.
  */
-const onTheirWay: WeakMap<Scheduler, Map<string, Promise<unknown>>> = new WeakMap();
+const pendingSends: WeakMap<Scheduler, Map<string, Promise<unknown>>> = new WeakMap();
 
 function laneOf(self: Self, ref: ViaName | GlobalName): string {
   const { key } = innerOf(self).sender;
@@ -166,11 +166,11 @@ function laneOf(self: Self, ref: ViaName | GlobalName): string {
 export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
   const lane = laneOf(self, ref);
   const { scheduler } = innerOf(self);
-  const lanes = onTheirWay.get(scheduler) ?? new Map<string, Promise<unknown>>();
+  const lanes = pendingSends.get(scheduler) ?? new Map<string, Promise<unknown>>();
   const before = lanes.get(lane);
   let release: () => void;
   const gone = new Promise<void>((resolve) => (release = resolve)).then(() => before);
-  onTheirWay.set(scheduler, lanes.set(lane, gone));
+  pendingSends.set(scheduler, lanes.set(lane, gone));
   void gone.then(() => lanes.get(lane) === gone && lanes.delete(lane));
   return () => release();
 }
@@ -181,28 +181,28 @@ export function holdLane(self: Self, ref: ViaName | GlobalName): () => void {
  *
  * @throws `noproc` if `self` has exited; `not_sendable`, `no_global_registry`
  */
-export function sendToKept(self: Self, ref: ViaName | GlobalName, message: unknown): void {
+export function sendToRegistryName(self: Self, ref: ViaName | GlobalName, message: unknown): void {
   if (!innerOf(self).alive) throw createDeadError('send');
   const registry = registryOf(ref);
   if (registry.send !== undefined) registry.send(keyOf(ref), message, self);
-  else inTurn(self, ref, message, sendAs(self));
+  else sendInOrder(self, ref, message, sendAs(self));
 }
 
 /** Returns a function that sends as `self`, even after `self` has exited. */
 export function sendAs(self: Self): (to: Pid, message: unknown) => void {
   const { scheduler, sender } = innerOf(self);
-  return (to, message) => sendFollowed(scheduler, sender, to, message);
+  return (to, message) => sendTraced(scheduler, sender, to, message);
 }
 
 /** Calls `send` once the name is resolved and the earlier messages of `self` to this name have been sent. */
-export function inTurn(
+export function sendInOrder(
   self: Self,
   ref: ViaName | GlobalName,
   message: unknown,
   send: (to: Pid, message: unknown) => void,
   onFailure: (error: unknown) => void = () => undefined,
 ): void {
-  const target = targetOfKept(self, ref);
+  const target = resolveInOrder(self, ref);
   if (target === undefined) return;
   if (!(target instanceof Promise)) return send(target, message);
   const found = target.catch(onFailure);
@@ -213,28 +213,29 @@ export function inTurn(
 }
 
 /** Registers `self`. Returns null on success. Otherwise returns the owner, or undefined if the name is free again. */
-export function claimKept(
+export function claimInRegistry(
   self: Self,
   ref: ViaName | GlobalName,
 ): null | Pid | undefined | Promise<null | Pid | undefined> {
   const registered = registryOf(ref).register(keyOf(ref), self);
-  const settle = (done: boolean): null | Pid | undefined | Promise<Pid | undefined> => (done ? null : whereisKept(ref));
+  const settle = (done: boolean): null | Pid | undefined | Promise<Pid | undefined> =>
+    done ? null : whereisInRegistry(ref);
   return typeof registered === 'boolean' ? settle(registered) : registered.then(settle);
 }
 
-export function releaseKept(self: Self, ref: ViaName | GlobalName): unknown {
+export function releaseInRegistry(self: Self, ref: ViaName | GlobalName): unknown {
   return registryOf(ref).unregister(keyOf(ref), self);
 }
 
 /** Returns the name as OTP's `{via, Registry, Name}` or `{global, Name}`. */
-export function keptTerm(ref: ViaName | GlobalName): unknown {
+export function registryNameTerm(ref: ViaName | GlobalName): unknown {
   if ('via' in ref) return tuple3(VIA, nameAtom(ref.via.name ?? ref.via.constructor.name), ref.name);
   return tuple2(GLOBAL, ref.global);
 }
 
 /** Converts a name so that it can be sent to another thread. @throws `badarg` for a registry without `module` */
 export function packName(name: ServerName | undefined): unknown {
-  if (name === undefined || !isKeptName(name) || !('via' in name)) return name;
+  if (name === undefined || !isRegistryName(name) || !('via' in name)) return name;
   const { module, name: own, exported = own } = registryOf(name);
   if (module !== undefined && exported !== undefined) return { via: { module, exported }, name: name.name };
   throw otpError('registry_without_module', {});

@@ -18,7 +18,7 @@ import {
   type StartResult,
 } from './start.ts';
 import { loadFunction, type ModuleStart } from './load.ts';
-import { isKeptName, packName, unpackName, type ServerName, unpackRemoteName } from './names.ts';
+import { isRegistryName, packName, unpackName, type ServerName, unpackRemoteName } from './names.ts';
 
 /** A class that can be started as a process, such as a subclass of `GenServer` or `Supervisor`. */
 export interface RunnableClass {
@@ -39,7 +39,7 @@ export interface RunnableClass {
  */
 export async function startClass(
   self: Self,
-  behaviour: RunnableClass,
+  behavior: RunnableClass,
   args: unknown,
   options: StartOptions & Omit<AwaitStartOptions, 'timeoutMs'> = {},
   link = true,
@@ -47,32 +47,32 @@ export async function startClass(
   // Catch `GenServer.start(Counter)`, which mimics OTP's `start(Module, Args)` but would start the base class.
   if (
     typeof args === 'function' &&
-    Object.hasOwn(behaviour, 'runIn') &&
-    Object.prototype.isPrototypeOf.call(behaviour, args)
+    Object.hasOwn(behavior, 'runIn') &&
+    Object.prototype.isPrototypeOf.call(behavior, args)
   ) {
-    throw otpError('class_as_argument', { base: behaviour.name, server: args.name });
+    throw otpError('class_as_argument', { base: behavior.name, server: args.name });
   }
   const { name, thread } = options;
-  const node = elsewhere(self, options);
+  const node = remoteNodeOf(self, options);
   // Only the target node can check its local and `{ via }` names.
-  if (name !== undefined && (node === null || (isKeptName(name) && 'global' in name))) {
+  if (name !== undefined && (node === null || (isRegistryName(name) && 'global' in name))) {
     const found = holderOf(self, name);
     const holder = found instanceof Promise ? await found : found;
     // A dead owner does not fail the start. Claiming the name then waits until the registry has noticed the exit.
-    const isThere = holder !== undefined && (await stateOfHolder(innerOf(self).scheduler, holder)) === 'there';
-    if (isThere) return alreadyStarted(holder);
+    const isAlive = holder !== undefined && (await stateOfHolder(innerOf(self).scheduler, holder)) === 'there';
+    if (isAlive) return alreadyStarted(holder);
   }
   if (node !== null) {
     const start = (starter: Starter): Promise<[Pid, Ref]> =>
-      self.spawnMonitor(STARTABLE, exportedOf(behaviour), [args, starter, packName(name)], { node, link });
+      self.spawnMonitor(STARTABLE, exportedOf(behavior), [args, starter, packName(name)], { node, link });
     return startAndWait(self, start, link, options);
   }
   // Loading a module takes real time, which a simulated node does not wait for.
   if (thread === undefined || (thread === 'system' && innerOf(self).scheduler.outside.isSystemThread)) {
-    const run = (own: Self, starter: Starter): Promise<void> => behaviour.runIn(own, args, starter, name);
+    const run = (own: Self, starter: Starter): Promise<void> => behavior.runIn(own, args, starter, name);
     return startAndWait(self, (starter) => self.spawn((own) => run(own, starter), { link }), link, options);
   }
-  const { module, exported } = moduleOf(behaviour);
+  const { module, exported } = moduleOf(behavior);
   const packedName = packName(name);
   const spawn = (starter: Starter): Promise<[Pid, Ref]> =>
     self.spawnMonitor(import.meta.url, 'runPlaced', [module, exported, args, starter, packedName], {
@@ -114,7 +114,7 @@ export function startable(...classes: readonly RunnableClass[]): ModuleTable {
 }
 
 /** Returns the target node of a start, or null for this node. @throws `badarg` if `thread` accompanies another node */
-function elsewhere(self: Self, { node, thread }: StartOptions): Atom | null {
+function remoteNodeOf(self: Self, { node, thread }: StartOptions): Atom | null {
   const name = typeof node === 'string' ? nameAtom(node) : node;
   if (name === undefined || name === self.nodeAtom) return null;
   if (thread === undefined) return name;
@@ -130,13 +130,13 @@ export interface Monitored<P extends Pid = Pid> {
 /** Like `startClass`, with a monitor instead of a link. @throws StartError (rejects) */
 export async function startMonitored(
   self: Self,
-  behaviour: RunnableClass,
+  behavior: RunnableClass,
   args: unknown,
   options: StartOptions = {},
 ): Promise<Monitored> {
   let held: Ref | undefined;
   const onMonitor = (ref: Ref): void => void (held = ref);
-  const pid = pidOf(behaviour.name, await startClass(self, behaviour, args, { ...options, onMonitor }, false));
+  const pid = pidOf(behavior.name, await startClass(self, behavior, args, { ...options, onMonitor }, false));
   return { pid, ref: held ?? self.monitor(pid) };
 }
 

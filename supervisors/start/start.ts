@@ -8,7 +8,7 @@
  */
 import {
   describeValue,
-  hurryTo,
+  flushTo,
   innerOf,
   isSendable,
   makePid,
@@ -40,7 +40,7 @@ import { isStruct, struct } from '../../runtime/erlang/index.ts';
 import { ERROR, IGNORE, OK, TIMEOUT } from '../atoms.ts';
 import { StartError } from '../errors.ts';
 import type { CallerOptions } from './caller.ts';
-import { claimKept, isKeptName, releaseKept, whereisKept, type ServerName } from './names.ts';
+import { claimInRegistry, isRegistryName, releaseInRegistry, whereisInRegistry, type ServerName } from './names.ts';
 
 const ACK: Atom = nameAtom('ack');
 const ALREADY_STARTED: Atom = nameAtom('already_started');
@@ -180,23 +180,23 @@ export async function startAndWait(
   const mark = inner.expectReply();
   const spawned = spawn(tuple3(self.pid, ackRef, parent ?? (link || onMonitor !== undefined)) as Starter);
   const [pid, monitor] = isPid(spawned) ? [spawned, self.monitor(spawned)] : await spawned;
-  const isDownOfIt = isDown(monitor);
+  const isChildDown = isDown(monitor);
   const isAckOrDown = (message: unknown): message is readonly unknown[] =>
-    isDownOfIt(message) || (isTagged(message, ACK, 3) && isRef(message[1]) && sameRef(message[1], ackRef));
+    isChildDown(message) || (isTagged(message, ACK, 3) && isRef(message[1]) && sameRef(message[1], ackRef));
   const answer = await inner.receiveReply(mark, [ackRef, monitor], isAckOrDown, timeoutMs);
   if (answer === null) {
     if (link) self.unlink(pid);
     self.exit(pid, Exit.kill);
     // Flush a late acknowledgement, the DOWN, and an EXIT that arrived before the unlink.
-    if (!inner.takeAll(isAckOrDown, mark).some(isDownOfIt))
-      await inner.receiveWhile([ackRef, monitor], isAckOrDown, (message) => !isDownOfIt(message), Infinity);
+    if (!inner.takeAll(isAckOrDown, mark).some(isChildDown))
+      await inner.receiveWhile([ackRef, monitor], isAckOrDown, (message) => !isChildDown(message), Infinity);
     inner.takeFirst(isExit(pid), mark);
     return failedStart(TIMEOUT);
   }
-  if (!isDownOfIt(answer)) {
+  if (!isChildDown(answer)) {
     const result = readStartTerm(answer[2]);
     if (onMonitor !== undefined && result.kind === 'ok') onMonitor(monitor);
-    else if (!self.demonitor(monitor, { info: true })) inner.takeFirst(isDownOfIt, mark);
+    else if (!self.demonitor(monitor, { info: true })) inner.takeFirst(isChildDown, mark);
     // Ignore the pid that another node reports. It could name a local process that cannot be killed, and a supervisor
     // would then wait for that process forever.
     return result.kind === 'ok' && pid.nodeAtom !== self.nodeAtom ? { ...result, pid } : result;
@@ -210,23 +210,23 @@ export async function startAndWait(
 export function acknowledge(self: Self, starter: Starter, result: StartResult): void {
   const sendable = result.kind === 'error' ? failedStart(madeSendable(result.reason)) : result;
   self.send(starter[0], tuple3(ACK, starter[1], startTerm(sendable)));
-  hurryTo(self, starter[0]);
+  flushTo(self, starter[0]);
 }
 
 /** Returns the owner of a name. */
 export function holderOf(self: Self, name: ServerName): Pid | undefined | Promise<Pid | undefined> {
-  return isKeptName(name) ? whereisKept(name) : self.whereis(name);
+  return isRegistryName(name) ? whereisInRegistry(name) : self.whereis(name);
 }
 
 /** Releases the name of a process whose `init` did not succeed. */
 export function releaseName(self: Self, name: ServerName): unknown {
-  return isKeptName(name) ? releaseKept(self, name) : self.unregister(name);
+  return isRegistryName(name) ? releaseInRegistry(self, name) : self.unregister(name);
 }
 
 /** Registers the name. Resolves to null on success, and otherwise to the result of the failed start. */
 export async function claimName(self: Self, name: ServerName): Promise<StartResult | null> {
   for (let left = CLAIMS_MAX; left > 0; left--) {
-    const holder = isKeptName(name) ? await claimKept(self, name) : claimLocal(self, name, left === 1);
+    const holder = isRegistryName(name) ? await claimInRegistry(self, name) : claimLocal(self, name, left === 1);
     if (holder !== undefined) return holder && alreadyStarted(holder);
   }
   return failedStart(NAME_REFUSED);
@@ -268,7 +268,7 @@ export function madeSendable(term: unknown, levels = 4): unknown {
 }
 
 /** If the owner's node or thread does not respond within this time, the owner is assumed to be alive. */
-const ANSWER_MS = 1000;
+const PROBE_TIMEOUT_MS = 1000;
 
 /** A process number that a node is very unlikely to reach. It is not 0, which is `init` on an Erlang node. */
 const UNUSED_NUMBER = 7 * 2 ** 32;
@@ -278,20 +278,20 @@ export type HolderState = 'there' | 'ended' | 'lost';
 
 /** Checks whether the holder of a name is alive, because the registry may not have noticed its exit yet. */
 export function stateOfHolder(at: Scheduler, holder: Pid): HolderState | Promise<HolderState> {
-  if (holder.nodeAtom !== at.nodeName) return runProcess(at, (self) => askFor(self, holder));
-  const look = (): HolderState => (at.isAlive(holder) ? 'there' : 'ended');
-  if (pidThread(holder) === at.thread || !at.isAlive(holder)) return look();
+  if (holder.nodeAtom !== at.nodeName) return runProcess(at, (self) => probeRemoteHolder(self, holder));
+  const check = (): HolderState => (at.isAlive(holder) ? 'there' : 'ended');
+  if (pidThread(holder) === at.thread || !at.isAlive(holder)) return check();
   // An exit signal from this thread to the owner may still be in flight, and a supervisor would use up its restarts
   // before the signal arrives. So wait for a query that is queued behind the signal. The query is about an unused pid,
   // because the info of a real process would include its whole mailbox.
   return new Promise<void>((resolve) => {
-    const timer = at.env.setTimer(ANSWER_MS, resolve);
-    void at.processInfo(nobodyBeside(holder)).then(() => (timer.cancel(), resolve()));
-  }).then(look);
+    const timer = at.env.setTimer(PROBE_TIMEOUT_MS, resolve);
+    void at.processInfo(unusedPidBeside(holder)).then(() => (timer.cancel(), resolve()));
+  }).then(check);
 }
 
 /** Returns a pid on the same thread as `pid` that belongs to no process. */
-function nobodyBeside(pid: Pid): Pid {
+function unusedPidBeside(pid: Pid): Pid {
   return makePid(pid.nodeAtom, pid.creation, pidThread(pid), UNUSED_NUMBER);
 }
 
@@ -299,10 +299,10 @@ function nobodyBeside(pid: Pid): Pid {
  * Monitors the owner and then an unused pid. If the owner is dead, its DOWN arrives first. The unused pid must be on
  * the owner's thread, because another thread of that node could reply sooner.
  */
-async function askFor(self: Self, holder: Pid): Promise<HolderState> {
+async function probeRemoteHolder(self: Self, holder: Pid): Promise<HolderState> {
   const isEnd = isDown(self.monitor(holder));
-  self.monitor(nobodyBeside(holder));
-  const answer = await self.receive({ timeoutMs: ANSWER_MS, otherwise: null });
+  self.monitor(unusedPidBeside(holder));
+  const answer = await self.receive({ timeoutMs: PROBE_TIMEOUT_MS, otherwise: null });
   if (!isEnd(answer)) return 'there';
   return answer.reason === Exit.noconnection ? 'lost' : 'ended';
 }

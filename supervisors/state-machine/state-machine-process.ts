@@ -15,7 +15,7 @@ import {
   assertAlive,
   equalTerms,
   Fifo,
-  givingWay,
+  withTurnBudget,
   isThenable,
   nameAtom,
   ProcessError,
@@ -86,12 +86,12 @@ export class StateMachineProcess implements ServerCallbacks {
   /** A stack of queued events. The last element is handled next. */
   readonly #events: AnyEvent[] = [];
   /** The timeouts of 0 ms, which are handled after `#events`. The queue may contain canceled timeouts. */
-  readonly #late: Fifo<Timeout> = new Fifo();
+  readonly #zeroTimeouts: Fifo<Timeout> = new Fifo();
   #postponed: AnyEvent[] = [];
   #firstActions: readonly MachineAction[] = [];
   readonly #timeouts = new SteadyMap<string, Timeout>();
   /** The timeout actions of the current transition, which are applied when it ends. */
-  readonly #wanted = new Map<string, TimeoutAction>();
+  readonly #timeoutActions = new Map<string, TimeoutAction>();
 
   constructor(self: Self, machine: MachineCallbacks) {
     this.#self = self;
@@ -118,7 +118,7 @@ export class StateMachineProcess implements ServerCallbacks {
   handleContinue(): MaybeLater<Outcome> {
     const actions = this.#firstActions;
     this.#firstActions = [];
-    const added = this.#carryOut(actions);
+    const added = this.#runActions(actions);
     return this.#then(this.#enter(this.#state), (end) => {
       if (end !== null) return end;
       this.#enqueue(added);
@@ -169,10 +169,10 @@ export class StateMachineProcess implements ServerCallbacks {
   /** Handles events until the queue is empty. */
   #drain(): MaybeLater<Outcome> {
     return this.#repeat(null, () => {
-      const event = this.#events.pop() ?? this.#nextLate();
+      const event = this.#events.pop() ?? this.#nextZeroTimeout();
       this.#event = event ?? null;
       if (event === undefined) return Next.noreply(this.#makePair());
-      return givingWay(this.#self, () => this.#take(event));
+      return withTurnBudget(this.#self, () => this.#take(event));
     });
   }
 
@@ -197,8 +197,8 @@ export class StateMachineProcess implements ServerCallbacks {
     return end;
   }
 
-  #nextLate(): AnyEvent | undefined {
-    for (let late = this.#late.shift(); late !== undefined; late = this.#late.shift())
+  #nextZeroTimeout(): AnyEvent | undefined {
+    for (let late = this.#zeroTimeouts.shift(); late !== undefined; late = this.#zeroTimeouts.shift())
       if (this.#timeouts.get(late.key) === late) return this.#expire(late);
     return undefined;
   }
@@ -238,7 +238,7 @@ export class StateMachineProcess implements ServerCallbacks {
       this.#postponed = [];
       this.#cancel('stateTimeout');
     }
-    const added = this.#carryOut(step.actions);
+    const added = this.#runActions(step.actions);
     if (!changed && step.kind !== 'repeat' && step.kind !== 'repeatAll') {
       this.#enqueue(added);
       return null;
@@ -266,7 +266,7 @@ export class StateMachineProcess implements ServerCallbacks {
       const step = settle(() => onEnter(oldState, this.#state, this.#data));
       return this.#then(step, (found) => this.#applyEnter(found));
     };
-    return this.#repeat(REPEAT, () => givingWay(this.#self, enter));
+    return this.#repeat(REPEAT, () => withTurnBudget(this.#self, enter));
   }
 
   #applyEnter(step: unknown): Outcome | null | typeof REPEAT {
@@ -280,12 +280,12 @@ export class StateMachineProcess implements ServerCallbacks {
     for (const { kind } of step.actions) {
       if (kind === 'postpone' || kind === 'nextEvent') throw new ProcessError(tuple2(BAD_ENTER_ACTION, kind));
     }
-    this.#carryOut(step.actions);
+    this.#runActions(step.actions);
     return repeats ? REPEAT : null;
   }
 
   /** Sends the replies, records the timeout actions, and returns the inserted events. */
-  #carryOut(actions: readonly MachineAction[]): AnyEvent[] {
+  #runActions(actions: readonly MachineAction[]): AnyEvent[] {
     const first: AnyEvent[] = [];
     for (const action of actions) {
       switch (action.kind) {
@@ -300,7 +300,7 @@ export class StateMachineProcess implements ServerCallbacks {
           break;
         case 'setTimeout':
         case 'updateTimeout':
-          this.#want(action);
+          this.#recordTimeoutAction(action);
           break;
         default:
           throw new ProcessError(tuple2(BAD_ACTION, action));
@@ -311,11 +311,11 @@ export class StateMachineProcess implements ServerCallbacks {
 
   /** Finishes a transition: applies its timeout actions and queues its inserted events. */
   #enqueue(first: readonly AnyEvent[]): void {
-    for (const action of this.#wanted.values()) {
+    for (const action of this.#timeoutActions.values()) {
       if (action.kind === 'setTimeout') this.#setTimeout(action);
       else this.#updateTimeout(action);
     }
-    this.#wanted.clear();
+    this.#timeoutActions.clear();
     this.#putFirst(first);
   }
 
@@ -327,14 +327,14 @@ export class StateMachineProcess implements ServerCallbacks {
    * Records a timeout action. For each timeout, only the last action of a transition and its `handleEnter` counts. An
    * update therefore applies to the timeout that was running before the transition.
    */
-  #want(action: TimeoutAction): void {
+  #recordTimeoutAction(action: TimeoutAction): void {
     const { of, name } = action;
     if (action.kind === 'setTimeout' && !(typeof action.timeoutMs === 'number' && action.timeoutMs >= 0)) {
       throw new ProcessError(tuple2(BAD_ACTION, action.timeoutMs));
     }
     const key = timeoutKey(of, name);
-    this.#wanted.delete(key);
-    this.#wanted.set(key, action);
+    this.#timeoutActions.delete(key);
+    this.#timeoutActions.set(key, action);
   }
 
   #setTimeout(action: Extract<MachineAction, { kind: 'setTimeout' }>): void {
@@ -344,7 +344,7 @@ export class StateMachineProcess implements ServerCallbacks {
     const timeout = new Timeout(of, name, content);
     this.#timeouts.set(key, timeout);
     if (timeoutMs === 0) {
-      this.#late.push(timeout);
+      this.#zeroTimeouts.push(timeout);
       return;
     }
     timeout.token = this.#self.makeRef();

@@ -6,9 +6,9 @@ import type { Atom, Self } from '../../runtime/index.ts';
 import { nameAtom, ProcessError } from '../../runtime/internal.ts';
 import { GEN_CALL } from '../atoms.ts';
 import {
-  Behaviour,
-  type AnyBehaviour,
-  type BehaviourClass,
+  Behavior,
+  type AnyBehavior,
+  type BehaviorClass,
   type CallOptions,
   type InstanceOf,
 } from '../server/behaviour.ts';
@@ -36,7 +36,7 @@ export type StateFunctions<State, Data, Event> = {
 };
 
 /** A state machine class. Each process constructs one instance, without arguments. */
-export type MachineClass<Machine extends AnyBehaviour = AnyBehaviour> = BehaviourClass<Machine>;
+export type MachineClass<Machine extends AnyBehavior = AnyBehavior> = BehaviorClass<Machine>;
 
 const MODULE: Atom = nameAtom('gen_statem');
 const CALL: Atom = nameAtom('call');
@@ -73,7 +73,7 @@ export class GenStateMachine<
   Cast = unknown,
   Info = unknown,
   InitArgs = void,
-> extends Behaviour<Requests, Cast, InitArgs> {
+> extends Behavior<Requests, Cast, InitArgs> {
   /**
    * One event handler per state, as an alternative to `handleEvent`. The states must be strings.
    *
@@ -128,7 +128,7 @@ export class GenStateMachine<
   /** @internal Runs an instance in the new process `self`. */
   static runIn(self: Self, args: unknown, starter: Starter, name: ServerName | undefined): Promise<void> {
     const machine = new this<unknown, unknown, AnyCall, unknown, unknown, unknown>();
-    Behaviour.enter(machine, self);
+    Behavior.enter(machine, self);
     const { handleEnter } = machine;
     const callbacks: MachineCallbacks = {
       name: this.name,

@@ -21,7 +21,7 @@ export interface KeeperContext {
   readonly exits: WaitingExits;
   now(): number;
   /** Records a restart, and returns true if the restart intensity is now exceeded. */
-  isTooMany(): boolean;
+  exceedsIntensity(): boolean;
   /** Schedules `tryAgain(id)` behind the messages that are already in the mailbox. */
   tryAgainLater(id: unknown): void;
   isAlive(pid: Pid): boolean;

@@ -98,11 +98,11 @@ class PidChildren {
     );
     this.children.clear();
     // As in OTP, each distinct reason is reported once, however many children exited with it.
-    const told = new Set<string>();
+    const reported = new Set<string>();
     for (const { pid, spec } of running) {
       const reason = reasons.get(pid.key);
-      if (!isShutdownError(spec.shutdown, spec.restart, reason) || told.has(describeTerm(reason))) continue;
-      told.add(describeTerm(reason));
+      if (!isShutdownError(spec.shutdown, spec.restart, reason) || reported.has(describeTerm(reason))) continue;
+      reported.add(describeTerm(reason));
       this.context.report('shutdown_error', reason, spec.id, pid);
     }
   }
@@ -134,7 +134,7 @@ class PidChildren {
   async #restart(child: PidChild): Promise<boolean> {
     const { pid, spec, extra } = child;
     this.children.delete(pid.key);
-    if (this.context.isTooMany()) {
+    if (this.context.exceedsIntensity()) {
       this.context.report('shutdown', TOO_MANY_RESTARTS, spec.id, pid);
       return true;
     }

@@ -1,5 +1,5 @@
 /** The `DynamicSupervisor` class and the validation of its flags. dynamic-children.ts manages the children. */
-import { definedOf, describeTerm, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
+import { withoutUndefined, describeTerm, hasFields, nameAtom, tuple2 } from '../../runtime/internal.ts';
 import type { Atom, Pid, Self } from '../../runtime/index.ts';
 import { IGNORE, SUPERVISOR_DATA } from '../atoms.ts';
 import { BoundedChildren } from './dynamic-children.ts';
@@ -126,7 +126,7 @@ export class DynamicSupervisor<Args = DynamicSupervisorInit | undefined> {
     args?: ArgsOf<InstanceType<T>>,
     options: ChildOptions = {},
   ): ChildSpec {
-    return classChild(this, args, { type: 'supervisor', ...definedOf(options) });
+    return classChild(this, args, { type: 'supervisor', ...withoutUndefined(options) });
   }
 
   /**

@@ -5,26 +5,27 @@
  */
 import type { Pid } from '../../runtime/index.ts';
 
-type Heir = (orphans: readonly Pid[]) => void;
+type OrphanListener = (orphans: readonly Pid[]) => void;
 
 /** The chain of ancestors. It is separate from the processes, because an ancestor may exit first. */
-interface Line {
-  readonly above: Line | undefined;
-  heir?: Heir;
+interface Ancestry {
+  readonly above: Ancestry | undefined;
+  onOrphans?: OrphanListener;
 }
 
-const lines: WeakMap<object, Line> = new WeakMap();
+const ancestries: WeakMap<object, Ancestry> = new WeakMap();
 
-export function descendFrom(parent: object | undefined, supervisor: object): void {
-  lines.set(supervisor, { above: parent && lines.get(parent) });
+export function recordParent(parent: object | undefined, supervisor: object): void {
+  ancestries.set(supervisor, { above: parent && ancestries.get(parent) });
 }
 
 /** Calls `onOrphans` with the children that this process, or any supervisor below it, leaves behind. */
-export function inherit(process: object, heir: Heir): void {
-  const line = lines.get(process) ?? { above: undefined };
-  lines.set(process, Object.assign(line, { heir }));
+export function watchOrphans(process: object, onOrphans: OrphanListener): void {
+  const ancestry = ancestries.get(process) ?? { above: undefined };
+  ancestries.set(process, Object.assign(ancestry, { heir: onOrphans }));
 }
 
-export function bequeath(supervisor: object, children: () => readonly Pid[]): void {
-  for (let line = lines.get(supervisor); line !== undefined; line = line.above) line.heir?.(children());
+export function reportOrphans(supervisor: object, children: () => readonly Pid[]): void {
+  for (let ancestry = ancestries.get(supervisor); ancestry !== undefined; ancestry = ancestry.above)
+    ancestry.onOrphans?.(children());
 }

@@ -30,7 +30,7 @@ import type { WaitingExits } from './child-keeper.ts';
  * Returns the children that are still starting, which are known only by their new links. Linked servers with a
  * different parent are excluded.
  */
-export function begunChildren(self: Self): Pid[] {
+export function startingChildren(self: Self): Pid[] {
   const { scheduler, notedLinks } = innerOf(self);
   return notedLinks.filter((pid) => scheduler.find(pid)?.server?.parent.equals(self.pid) !== false);
 }
@@ -142,13 +142,13 @@ export async function endChildren(
     await isGoneBy(pid, monitor, Infinity);
     self.unlink(pid);
   }
-  const isOfThem = (message: unknown): message is ExitMessage => isAnyExit(message) && reasons.has(message.pid.key);
-  for (const { pid, reason } of inner.takeAll(isOfThem, null))
+  const isChildExit = (message: unknown): message is ExitMessage => isAnyExit(message) && reasons.has(message.pid.key);
+  for (const { pid, reason } of inner.takeAll(isChildExit, null))
     if (reasons.get(pid.key) === Exit.noproc) reasons.set(pid.key, reason);
   return reasons;
 }
 
 /** A process on another node is assumed to be alive, because only a monitor could tell. */
-export function mayLive(self: Self, pid: Pid): boolean {
+export function mayBeAlive(self: Self, pid: Pid): boolean {
   return pid.nodeAtom !== self.nodeAtom || innerOf(self).scheduler.isAlive(pid);
 }

@@ -93,7 +93,7 @@ export class StaticChildren implements ChildKeeper {
     if (isEndReported(child.restart, reason)) this.#context.report('child_terminated', reason, child.spec.id, pid);
     this.#setPid(child, null);
     if (plan.child === 'restart') return this.#restart(child);
-    if (plan.child === 'forget') this.#forget(child);
+    if (plan.child === 'forget') this.#remove(child);
     return plan.shutdown;
   }
 
@@ -105,7 +105,7 @@ export class StaticChildren implements ChildKeeper {
   /** Resolves to true if the restart intensity is exceeded and the supervisor must exit. */
   async #restart(child: Child): Promise<boolean> {
     child.restarting = false;
-    if (this.#context.isTooMany()) {
+    if (this.#context.exceedsIntensity()) {
       this.#context.report('shutdown', TOO_MANY_RESTARTS, child.spec.id, undefined);
       return true;
     }
@@ -148,7 +148,7 @@ export class StaticChildren implements ChildKeeper {
   #started(child: Child, result: StartResult): void {
     child.restarting = false;
     this.#setPid(child, result.kind === 'ok' ? result.pid : null);
-    if (!child.active && child.restart === 'temporary') this.#forget(child);
+    if (!child.active && child.restart === 'temporary') this.#remove(child);
   }
 
   /** Stops the children in the given order, and removes the temporary children. */
@@ -157,7 +157,7 @@ export class StaticChildren implements ChildKeeper {
       child.restarting = false;
       if (child.pid !== null) await this.#endOne(child, child.pid);
       this.#setPid(child, null);
-      if (child.restart === 'temporary') this.#forget(child);
+      if (child.restart === 'temporary') this.#remove(child);
     }
   }
 
@@ -180,7 +180,7 @@ export class StaticChildren implements ChildKeeper {
     this.#byKey.set(child.key, child);
   }
 
-  #forget(child: Child): void {
+  #remove(child: Child): void {
     this.#children.delete(child);
     this.#byKey.delete(child.key);
     this.#significant.delete(child);
@@ -231,7 +231,7 @@ export class StaticChildren implements ChildKeeper {
     const child = this.#find(id);
     if (child === undefined) return tuple2(ERROR, NOT_FOUND);
     if (child.active) return tuple2(ERROR, child.restarting ? RESTARTING : RUNNING);
-    this.#forget(child);
+    this.#remove(child);
     return OK;
   }
 

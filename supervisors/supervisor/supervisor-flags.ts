@@ -3,11 +3,11 @@ import { describeTerm, nameAtom, textOf, tuple2, type OptionNames } from '../../
 import { isStruct } from '../../runtime/erlang/index.ts';
 import {
   AUTO_SHUTDOWNS,
-  createWords,
+  createEnumTable,
   explainUnknown,
   type AutoShutdown,
   type ChildSpec,
-  type Words,
+  type EnumTable,
 } from '../start/child-spec.ts';
 import { ChildSpecError, renderOtpError } from '../errors.ts';
 
@@ -45,7 +45,12 @@ export interface SupervisorInit extends SupervisorFlags {
 
 export type CheckedFlags = Required<SupervisorFlags>;
 
-export const STRATEGIES: Words<Strategy> = createWords(['oneForOne', 'oneForAll', 'restForOne', 'simpleOneForOne']);
+export const STRATEGIES: EnumTable<Strategy> = createEnumTable([
+  'oneForOne',
+  'oneForAll',
+  'restForOne',
+  'simpleOneForOne',
+]);
 
 const FLAGS: OptionNames = { strategy: true, intensity: true, periodMs: true, autoShutdown: true, children: true };
 
@@ -72,8 +77,8 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
       unknown.reason,
     );
   const { strategy = 'oneForOne', intensity = 1, periodMs = 5000, autoShutdown = 'never' } = fields;
-  const strategyWord = STRATEGIES.read(strategy);
-  if (strategyWord === undefined) {
+  const checkedStrategy = STRATEGIES.read(strategy);
+  if (checkedStrategy === undefined) {
     throw flagsError('strategy', strategy, STRATEGIES.describe(), reason('invalid_strategy', strategy));
   }
   if (!Number.isInteger(intensity) || (intensity as number) < 0) {
@@ -83,14 +88,14 @@ export function checkFlags(given: unknown, more: OptionNames = {}): CheckedFlags
     const seconds = typeof periodMs === 'number' ? periodMs / 1000 : periodMs;
     throw flagsError('periodMs', periodMs, 'milliseconds > 0', reason('invalid_period', seconds));
   }
-  const autoWord = checkAutoShutdown(autoShutdown, 'invalid_auto_shutdown');
-  return { strategy: strategyWord, intensity: intensity as number, periodMs, autoShutdown: autoWord };
+  const checkedAutoShutdown = checkAutoShutdown(autoShutdown, 'invalid_auto_shutdown');
+  return { strategy: checkedStrategy, intensity: intensity as number, periodMs, autoShutdown: checkedAutoShutdown };
 }
 
 /** @throws ChildSpecError `bad_supervisor_flags`, with the reason `{why, given}` */
 export function checkAutoShutdown(given: unknown, why = 'badarg'): AutoShutdown {
-  const word = AUTO_SHUTDOWNS.read(given);
-  if (word !== undefined) return word;
+  const option = AUTO_SHUTDOWNS.read(given);
+  if (option !== undefined) return option;
   throw flagsError('autoShutdown', given, AUTO_SHUTDOWNS.describe(), reason(why, given));
 }
 

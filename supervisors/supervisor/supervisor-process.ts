@@ -34,9 +34,9 @@ import { moduleOf } from '../start/start-class.ts';
 import { madeSendable } from '../start/start.ts';
 import { reportChild, WaitingExits, type ChildKeeper, type KeeperContext } from './child-keeper.ts';
 import { DynamicChildren } from './dynamic-children.ts';
-import { bequeath, descendFrom } from './orphans.ts';
+import { reportOrphans, recordParent } from './orphans.ts';
 import { RestartWindow } from './restart-intensity.ts';
-import { begunChildren, mayLive } from './start-child.ts';
+import { startingChildren, mayBeAlive } from './start-child.ts';
 import { StaticChildren } from './static-children.ts';
 import { checkFlags, type CheckedFlags } from './supervisor-flags.ts';
 
@@ -77,8 +77,8 @@ export class SupervisorProcess implements ServerCallbacks {
   async init(args: unknown): Promise<InitResult<null>> {
     this.#self.trapExit(true);
     const inner = innerOf(this.#self);
-    descendFrom(inner.scheduler.find(inner.server?.parent ?? inner.pid), inner);
-    if (inner.server !== null) inner.server.beforeEnd = () => bequeath(inner, () => this.childPids());
+    recordParent(inner.scheduler.find(inner.server?.parent ?? inner.pid), inner);
+    if (inner.server !== null) inner.server.beforeEnd = () => reportOrphans(inner, () => this.childPids());
     const returned = await this.#callbacks.init(args, this.#self);
     if (returned === IGNORE) return Next.ignore();
     const given = readInit(returned);
@@ -103,17 +103,17 @@ export class SupervisorProcess implements ServerCallbacks {
       flags,
       exits: this.#exits,
       now,
-      isTooMany: () => restarts.add(now()),
+      exceedsIntensity: () => restarts.add(now()),
       // Deliver the message without copying it, because an id may be a class.
       tryAgainLater: (id) => scheduler.find(self.pid)?.deliver(tuple2(GEN_CAST, tuple2(TRY_AGAIN_RESTART, id))),
       report: (context, reason, id, pid) => reportChild(self, context, reason, id, pid),
-      isAlive: (pid) => mayLive(self, pid),
+      isAlive: (pid) => mayBeAlive(self, pid),
     };
   }
 
   childPids(): readonly Pid[] {
     const known = (this.#keeper?.whichChildren() ?? []).map((child) => (child as readonly unknown[])[1]).filter(isPid);
-    return known.concat(begunChildren(this.#self));
+    return known.concat(startingChildren(this.#self));
   }
 
   get #children(): ChildKeeper {

@@ -6,7 +6,7 @@
  * - Unless it is killed, a supervisor exits only after all of its children have exited.
  * - A request from another node can never make a supervisor load a module that the request names.
  */
-import { definedOf, invalidType, nameAtom, textOf, tuple2, unwrapSelf } from '../../runtime/internal.ts';
+import { withoutUndefined, invalidType, nameAtom, textOf, tuple2, unwrapSelf } from '../../runtime/internal.ts';
 import { isPid, isTagged, isTuple, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { ERROR, IGNORE } from '../atoms.ts';
 import { callServer } from '../server/call.ts';
@@ -153,7 +153,7 @@ export class Supervisor<Args = SupervisorInit> {
     this: T,
     ...[args, options = {}]: StartArguments<ArgsOf<InstanceType<T>>, ChildOptions>
   ): ChildSpec {
-    return classChild(this, args, { type: 'supervisor', ...definedOf(options) });
+    return classChild(this, args, { type: 'supervisor', ...withoutUndefined(options) });
   }
 
   /**

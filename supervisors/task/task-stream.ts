@@ -13,7 +13,7 @@ import {
   invalidType,
   isThenable,
   nameAtom,
-  presentEnv,
+  currentEnv,
   refuseNextTurn,
   scheduler,
   tuple2,
@@ -73,10 +73,10 @@ interface Waiting<Result> {
 }
 
 const WAKE: Atom = nameAtom('$wake');
-const LATE: Atom = nameAtom('$late');
+const TIMED_OUT: Atom = nameAtom('$late');
 const STREAM_TIMEOUT_MS = 5000;
 /** Limits how far the stream runs ahead of a slow task, as a multiple of `maxConcurrency`. */
-const AHEAD_TIMES = 16;
+const READ_AHEAD_FACTOR = 16;
 
 export async function* streamTasks<Item, Result>(
   items: Iterable<Item> | AsyncIterable<Item>,
@@ -88,7 +88,7 @@ export async function* streamTasks<Item, Result>(
   try {
     stream.begin();
   } catch (error) {
-    return refuseNextTurn(presentEnv(), error);
+    return refuseNextTurn(currentEnv(), error);
   }
   try {
     for (;;) {
@@ -133,7 +133,7 @@ class Stream<Item, Result> {
     start: StartTask<Result>,
     options: RunOptions,
   ) {
-    const processors = presentEnv().processors ?? availableParallelism();
+    const processors = currentEnv().processors ?? availableParallelism();
     const { maxConcurrency = processors, ordered = true, timeoutMs = STREAM_TIMEOUT_MS } = options;
     if (!(maxConcurrency >= 1)) {
       throw invalidArgument('Task.asyncStream', 'maxConcurrency', 'a number >= 1', maxConcurrency);
@@ -223,7 +223,7 @@ class Stream<Item, Result> {
         this.#deliver();
         const message = await self.receive();
         if (owner !== null && owner(message)) throw createDeadError('Task.asyncStream');
-        if (isTagged(message, LATE, 2)) this.#expire(self, message[1] as string);
+        if (isTagged(message, TIMED_OUT, 2)) this.#expire(self, message[1] as string);
         else this.#take(self, message);
       }
     } catch (error) {
@@ -234,21 +234,22 @@ class Stream<Item, Result> {
     }
   }
 
-  get #hasRoom(): boolean {
-    const isHeldUp = this.#consumer !== null && this.#due.first?.outcome === null;
-    const openMax = this.#maxConcurrency * (isHeldUp ? AHEAD_TIMES : 1);
+  get #hasCapacity(): boolean {
+    const isBlocked = this.#consumer !== null && this.#due.first?.outcome === null;
+    const openMax = this.#maxConcurrency * (isBlocked ? READ_AHEAD_FACTOR : 1);
     return this.#running.size < this.#maxConcurrency && this.#openCount < openMax;
   }
 
   /** Starts tasks while there is capacity. An async source is pulled one item at a time, without blocking the loop. */
   async #startMore(self: Self): Promise<void> {
-    while (!this.#stopped && !this.#exhausted && this.#failure === null && this.#hasRoom) {
+    while (!this.#stopped && !this.#exhausted && this.#failure === null && this.#hasCapacity) {
       if (this.#items.length === 0) this.#pull();
       if (this.#items.length === 0) return;
       const item = this.#items.shift() as Item;
       const task = await this.#start(self, (own) => (this.#stopped ? own.exit(Exit.normal) : this.#fn(item, own)));
       const timeoutMs = this.#timeoutMs;
-      const timer = timeoutMs === Infinity ? null : self.sendAfter(timeoutMs, self.pid, tuple2(LATE, task.ref.key));
+      const timer =
+        timeoutMs === Infinity ? null : self.sendAfter(timeoutMs, self.pid, tuple2(TIMED_OUT, task.ref.key));
       const entry: Entry<Result> = { task, timer, outcome: null };
       this.#openCount += 1;
       this.#running.set(task.ref.key, entry);

@@ -10,7 +10,7 @@ import {
   assertKnown,
   assertTimeout,
   currentSelf,
-  definedOf,
+  withoutUndefined,
   innerOf,
   invalidType,
   nameAtom,
@@ -27,7 +27,7 @@ import {
   ABANDONED,
   createTakenError,
   isOpen,
-  isToldOfLoss,
+  failsIfTaken,
   markOf,
   markOfAll,
   monitorForAnswer,
@@ -142,7 +142,7 @@ export class Task<Result = unknown> implements TaskHandle {
   static async await<Result>(task: Task<Result>, options: TaskOptions = {}): Promise<Result> {
     const { timeoutMs = TASK_TIMEOUT_MS } = options;
     const self = ownerOf(task, options, 'Task.await', CALL_OPTIONS);
-    const outcome = (await receiveOutcome(self, task, timeoutMs)) ?? (await giveUp(self, task));
+    const outcome = (await receiveOutcome(self, task, timeoutMs)) ?? (await abandonOnTimeout(self, task));
     if (outcome?.kind === 'ok') return outcome.value;
     throw createTaskError('await', task, outcome, timeoutMs);
   }
@@ -228,9 +228,10 @@ export class Task<Result = unknown> implements TaskHandle {
     const self = ownerOf(task, options, 'Task.shutdown');
     const timeoutMs = shutdown === 'infinity' || shutdown === 'brutalKill' ? Infinity : shutdown;
     assertTimeout({ timeoutMs }, 'Task.shutdown');
-    const [signal, asTold] = shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
+    const [signal, expectedReason] =
+      shutdown === 'brutalKill' ? [Exit.kill, Exit.killed] : [Exit.shutdown, Exit.shutdown];
     const outcome = await endTask<Result>(self, task, signal, timeoutMs);
-    return outcome.kind === 'exit' && outcome.reason === asTold ? undefined : outcome;
+    return outcome.kind === 'exit' && outcome.reason === expectedReason ? undefined : outcome;
   }
 
   /**
@@ -301,7 +302,7 @@ export class Task<Result = unknown> implements TaskHandle {
    * Source: Elixir 1.14, `Task.child_spec/1`.
    */
   static childSpec(fn: TaskFunction<unknown>, options: Omit<ChildOptions, keyof StartPlace> = {}): ChildSpec {
-    return { id: 'Task', start: (self) => self.spawnLink(fn), restart: 'temporary', ...definedOf(options) };
+    return { id: 'Task', start: (self) => self.spawnLink(fn), restart: 'temporary', ...withoutUndefined(options) };
   }
 
   /**
@@ -372,15 +373,15 @@ async function outcomesOf<Result>(
   tasks: readonly Task<Result>[],
   options: TaskOptions,
   what: string,
-  goesOnAfter: (outcome: TaskOutcome<Result>) => boolean,
+  continuesAfter: (outcome: TaskOutcome<Result>) => boolean,
 ): Promise<ReadonlyMap<TaskHandle, TaskOutcome<Result>>> {
   const [self] = tasks.map((task) => ownerOf(task, options, what, CALL_OPTIONS));
   const { timeoutMs = TASK_TIMEOUT_MS } = options;
-  return self === undefined ? new Map() : receiveEach(self, tasks, timeoutMs, goesOnAfter);
+  return self === undefined ? new Map() : receiveEach(self, tasks, timeoutMs, continuesAfter);
 }
 
 /** Handles a timeout. A result that arrived between the deadline and the removal of the alias is still used. */
-async function giveUp<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
+async function abandonOnTimeout<Result>(self: Self, task: Task<Result>): Promise<TaskOutcome<Result> | undefined> {
   return abandon(self, task.ref, task.pid) ? undefined : receiveOutcome(self, task, 0);
 }
 
@@ -406,25 +407,25 @@ async function receiveEach<Result>(
   self: Self,
   tasks: readonly TaskHandle[],
   timeoutMs: number,
-  goesOnAfter: (outcome: TaskOutcome<Result>) => boolean,
+  continuesAfter: (outcome: TaskOutcome<Result>) => boolean,
 ): Promise<Map<TaskHandle, TaskOutcome<Result>>> {
   const outcomes = new Map<TaskHandle, TaskOutcome<Result>>();
   const awaited = new Map(tasks.map((task) => [task.ref.key as string | undefined, task]));
   const isAwaited = (message: unknown): message is unknown => awaited.has(refOfResult(message)?.key);
-  const goesOn = (message: unknown): boolean => {
+  const shouldContinue = (message: unknown): boolean => {
     const task = awaited.get(refOfResult(message)?.key);
     if (task === undefined) return true;
     const outcome = readOutcome<Result>(task, message as readonly unknown[]);
     awaited.delete(task.ref.key);
     outcomes.set(task, outcome);
-    return goesOnAfter(outcome) && awaited.size > 0;
+    return continuesAfter(outcome) && awaited.size > 0;
   };
-  if (isToldOfLoss(self, timeoutMs)) assertNoneTaken(self, tasks);
-  if (!innerOf(self).takeAll(isAwaited, markOfAll(self, tasks)).every(goesOn)) return outcomes;
+  if (failsIfTaken(self, timeoutMs)) assertNoneTaken(self, tasks);
+  if (!innerOf(self).takeAll(isAwaited, markOfAll(self, tasks)).every(shouldContinue)) return outcomes;
   await innerOf(self).receiveWhile(
     tasks.map(({ ref }) => ref),
     isAwaited,
-    goesOn,
+    shouldContinue,
     timeoutMs,
   );
   return outcomes;
@@ -433,8 +434,8 @@ async function receiveEach<Result>(
 /** Throws if a result was already consumed. It removes no message, so the other results can still be awaited. */
 function assertNoneTaken(self: Self, tasks: readonly TaskHandle[]): void {
   const missing = new Set(tasks.filter(({ ref }) => !isOpen(self, ref)).map(({ ref }) => ref.key));
-  const passOver = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
-  if (missing.size > 0) innerOf(self).takeFirst(passOver, markOfAll(self, tasks));
+  const markPresent = (message: unknown): message is never => (missing.delete(refOfResult(message)?.key ?? ''), false);
+  if (missing.size > 0) innerOf(self).takeFirst(markPresent, markOfAll(self, tasks));
   if (missing.size > 0) throw createTakenError();
 }
 

@@ -18,7 +18,7 @@ import { readPeerTerm } from '../../kv/membership/messages.ts';
 import { readPage } from '../../kv/membership/transfer-client.ts';
 import { openBackup, type BackupEntry } from '../../kv/tools/backup/file.ts';
 import type { TestCluster } from '../../kv/tools/testing/index.ts';
-import { isOtherVersion, isOurKind, parseName, silenceOf } from '../../runtime/dist/handshake-messages.ts';
+import { isOtherVersion, isQuorateNode, parseName, silenceOf } from '../../runtime/dist/handshake-messages.ts';
 import { tuple } from '../../runtime/index.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
@@ -153,7 +153,7 @@ for (const version of readdirSync(FIXTURES)) {
 
   test(`the handshake recognizes a node of ${version}`, () => {
     const claim = parseName(Buffer.from(samples['hello']?.[1] ?? '', 'base64'));
-    assert.ok(claim !== null && isOurKind(claim) && !isOtherVersion(claim));
+    assert.ok(claim !== null && isQuorateNode(claim) && !isOtherVersion(claim));
     assert.deepEqual([claim.name, silenceOf(claim)], [samples['hello']?.[0], 15_000]);
   });
 

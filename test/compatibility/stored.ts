@@ -36,7 +36,7 @@ const CELL = { live: true, once: true, value: 'encoded', created: BALLOT, bind: 
 /** The state of one key on a Redis server. */
 export const REDIS_STATE: Holding = {
   acceptedAt: BALLOT,
-  floorBefore: ZERO,
+  lowWaterBefore: ZERO,
   acceptedEpoch: 3,
   chosen: true,
   fast: false,
@@ -68,12 +68,12 @@ export class Cart extends Actor {
 /** Runs a cluster of one node. `prepare` receives the node's simulated disks, by path, before its first start. */
 async function simulateWithDisks(
   startsAt: string,
-  prepare: (disks: Site['folders']) => void,
+  prepare: (disks: Site['directories']) => void,
   test: (cluster: TestCluster) => Promise<void>,
 ): Promise<void> {
   const spy = mock.method(SimulatedWorld.prototype, 'start', function (this: SimulatedWorld, site: Site) {
     spy.mock.restore();
-    prepare(site.folders);
+    prepare(site.directories);
     this.start(site);
   });
   await simulate({ nodes: 1, startsAt }, test);
@@ -111,7 +111,7 @@ async function saveBackup(cluster: TestCluster, path: string): Promise<void> {
 
 /** Writes `data/` and `backup.jsonl` into the directory. Older keys are in a checkpoint, and newer ones in the log. */
 export async function recordStoredData(directory: string): Promise<void> {
-  let disks: Site['folders'] = new Map();
+  let disks: Site['directories'] = new Map();
   const hasCheckpoint = (): boolean => [...disks.values()].some((disk) => disk.names().join().includes('checkpoint'));
   const record = async (cluster: TestCluster): Promise<void> => {
     const [node] = cluster.nodes;
@@ -137,7 +137,7 @@ export async function recordStoredData(directory: string): Promise<void> {
   await simulateWithDisks('2025-01-01T00:00:00Z', (found) => (disks = found), record);
 }
 
-async function loadDisks(source: string, path: string, disks: Site['folders']): Promise<void> {
+async function loadDisks(source: string, path: string, disks: Site['directories']): Promise<void> {
   const disk = new FaultyDisk(new Random(1));
   const directory = disk.open(() => Promise.resolve());
   disks.set(path, disk);
@@ -155,8 +155,8 @@ async function loadDisks(source: string, path: string, disks: Site['folders']): 
 
 /** Starts a simulated node on a copy of a recorded data directory, ten minutes after the recording. */
 export async function simulateOn(dataDir: string, test: (cluster: TestCluster) => Promise<void>): Promise<void> {
-  const loaded: Site['folders'] = new Map();
+  const loaded: Site['directories'] = new Map();
   await loadDisks(dataDir, DATA_DIR, loaded);
-  const prepare = (disks: Site['folders']): void => loaded.forEach((disk, path) => disks.set(path, disk));
+  const prepare = (disks: Site['directories']): void => loaded.forEach((disk, path) => disks.set(path, disk));
   await simulateWithDisks('2025-01-01T00:10:00Z', prepare, test);
 }

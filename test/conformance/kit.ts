@@ -23,7 +23,7 @@ export interface ScenarioFile<S extends NamedScenario = Scenario> {
 
 export interface Kit<S extends NamedScenario = NamedScenario> {
   readonly name: KitName;
-  readonly folder: string;
+  readonly directory: string;
   readonly files: readonly ScenarioFile<S>[];
 }
 
@@ -53,17 +53,17 @@ export function loadSupervisorsKit(): SupervisorsKit {
 }
 
 /** @throws when the kit is missing or empty, or when its scenarios and recorded answers do not pair up */
-export function loadKit<S extends NamedScenario>(name: KitName, directory: string = KITS_DIRECTORY): Kit<S> {
-  const folder = join(directory, name);
-  const scenarios = listJsonFiles(join(folder, 'scenarios'));
-  assert.notEqual(scenarios.length, 0, `The conformance kit in ${folder} has no scenarios.`);
+export function loadKit<S extends NamedScenario>(name: KitName, parent: string = KITS_DIRECTORY): Kit<S> {
+  const directory = join(parent, name);
+  const scenarios = listJsonFiles(join(directory, 'scenarios'));
+  assert.notEqual(scenarios.length, 0, `The conformance kit in ${directory} has no scenarios.`);
   // A failed assertion without a message prints the names that differ.
-  assert.deepEqual(listJsonFiles(join(folder, 'golden')), scenarios);
-  return { name, folder, files: scenarios.map((file) => readJson<S>(join(folder, 'scenarios', file))) };
+  assert.deepEqual(listJsonFiles(join(directory, 'golden')), scenarios);
+  return { name, directory, files: scenarios.map((file) => readJson<S>(join(directory, 'scenarios', file))) };
 }
 
-function listJsonFiles(directory: string): string[] {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+function listJsonFiles(parent: string): string[] {
+  return readdirSync(parent, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.json'))
     .sort();
 }
@@ -110,20 +110,20 @@ export async function runInProgram(
 
 /** Compares traces with the recorded answers, using the kit's compare.mjs. A scenario without a trace fails. */
 export function compareTraces(kit: Kit, files: readonly { readonly path: string }[], traces: string): Comparison {
-  const folder = mkdtempSync(join(tmpdir(), 'conformance-'));
+  const directory = mkdtempSync(join(tmpdir(), 'conformance-'));
   try {
     for (const { path } of files) {
-      const file = relative(join(kit.folder, 'scenarios'), path);
-      cpSync(path, join(folder, 'scenarios', file));
-      cpSync(join(kit.folder, 'golden', file), join(folder, 'golden', file));
+      const file = relative(join(kit.directory, 'scenarios'), path);
+      cpSync(path, join(directory, 'scenarios', file));
+      cpSync(join(kit.directory, 'golden', file), join(directory, 'golden', file));
     }
-    const given = join(folder, 'traces.jsonl');
+    const given = join(directory, 'traces.jsonl');
     writeFileSync(given, traces);
-    const compare = join(kit.folder, 'compare.mjs');
-    const { stdout } = spawnSync(process.execPath, [compare, join(folder, 'golden'), given], { encoding: 'utf8' });
+    const compare = join(kit.directory, 'compare.mjs');
+    const { stdout } = spawnSync(process.execPath, [compare, join(directory, 'golden'), given], { encoding: 'utf8' });
     const failed = [...stdout.matchAll(/^FAIL (\S+)$/gm)].map(([, name = '']) => name);
     return { passed: Number(/^(\d+) passed/m.exec(stdout)?.[1] ?? 0), failed, report: stdout };
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

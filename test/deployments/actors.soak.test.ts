@@ -118,7 +118,7 @@ test('a counter actor is exact under faults in Postgres mode', { skip: skipWitho
   const links = await Promise.all(HOSTS.map(() => Link.open(Math.random)));
   const linkOf = (host: number): Link => links[host - 1] as Link;
   t.after(() => Promise.all(links.map((link) => link.close())));
-  for (const link of links) link.leadTo(server.port);
+  for (const link of links) link.setTarget(server.port);
   await runFaults(t, {
     journal,
     start: (host) =>

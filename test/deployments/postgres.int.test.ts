@@ -9,7 +9,7 @@ import { Journal, PROGRAM } from './journal.ts';
 async function runFleet(t: TestContext, isPooled: boolean): Promise<void> {
   const server = await PostgresServer.start(t);
   const link = await Link.open(Math.random);
-  link.leadTo(isPooled ? await server.startPooler() : server.port);
+  link.setTarget(isPooled ? await server.startPooler() : server.port);
   const journal = new Journal(t);
   const environment = { ...journal.environment, QUORATE_POSTGRES: urlAt(link.port) };
   const [running, all]: [Program[], Program[]] = [[], []];

@@ -57,7 +57,7 @@ export function withoutBlocks(markdown: string): string {
 }
 
 /** The lines that a program must print, according to its `// -> ...` comments. */
-export function promisedLines(code: string): string[] {
+export function expectedLines(code: string): string[] {
   return code.split('\n').flatMap((line) => /\/\/ -> (.*)$/.exec(line)?.[1] ?? []);
 }
 
@@ -69,7 +69,7 @@ export interface ProgramRun {
 
 export type Program = Pick<Block, 'language' | 'code'>;
 
-interface Place {
+interface Project {
   readonly cwd: string;
   readonly env: NodeJS.ProcessEnv;
   /** The arguments that make Node.js run the program. */
@@ -83,29 +83,29 @@ interface Place {
 export async function withProgram<T>(
   { language, code }: Program,
   packages: readonly string[],
-  fn: (place: Place) => T | Promise<T>,
+  fn: (place: Project) => T | Promise<T>,
 ): Promise<T> {
   const isTypeScript = language === 'ts';
   const epmdPort = await freePort();
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
   try {
-    mkdirSync(join(folder, 'node_modules'));
-    symlinkSync(packageRoot, join(folder, 'node_modules', 'quorate'));
+    mkdirSync(join(directory, 'node_modules'));
+    symlinkSync(packageRoot, join(directory, 'node_modules', 'quorate'));
     const frameworks = FRAMEWORKS.filter((name) => code.includes(`from '${name}`));
     for (const name of [...packages, ...frameworks, ...(isTypeScript ? ['tsx', '@types'] : [])])
-      symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name));
+      symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name));
     const file = isTypeScript ? TYPESCRIPT_FILE : 'app.mjs';
-    writeFileSync(join(folder, file), code);
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS }));
+    writeFileSync(join(directory, file), code);
+    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS }));
     const own = {
       NODE_TEST_CONTEXT: undefined,
-      XDG_STATE_HOME: join(folder, 'state'),
+      XDG_STATE_HOME: join(directory, 'state'),
       ERL_EPMD_PORT: String(epmdPort),
     };
     const args = isTypeScript ? ['--import', 'tsx', file] : [file];
-    return await fn({ cwd: folder, env: { ...process.env, ...own }, args });
+    return await fn({ cwd: directory, env: { ...process.env, ...own }, args });
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

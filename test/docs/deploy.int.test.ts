@@ -28,23 +28,23 @@ test('three instances with the settings of the Compose file become ready and shu
   const environments = Object.values(services).map(({ environment }) => environment);
   const addresses = Object.keys(services).map((service) => `${service}:4370`);
   for (const environment of environments) assert.deepEqual(peersIn(environment), addresses);
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-deploy-'));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(packageRoot, join(folder, 'node_modules', 'quorate'));
-  writeFileSync(join(folder, 'app.mjs'), read('app.mjs'));
-  writeFileSync(join(folder, 'cookie'), 'secret\n');
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-deploy-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  mkdirSync(join(directory, 'node_modules'));
+  symlinkSync(packageRoot, join(directory, 'node_modules', 'quorate'));
+  writeFileSync(join(directory, 'app.mjs'), read('app.mjs'));
+  writeFileSync(join(directory, 'cookie'), 'secret\n');
   const ports = await Promise.all(addresses.map(() => freePort()));
   const instances = await Promise.all(
     environments.map(async (environment, i) => {
       const port = await freePort();
-      const program = startProgram(t, process.execPath, [join(folder, 'app.mjs')], {
+      const program = startProgram(t, process.execPath, [join(directory, 'app.mjs')], {
         ...environment,
         // One machine stands in for three containers.
         QUORATE_PEERS: ports.map((one) => `127.0.0.1:${one}`).join(),
         QUORATE_LISTEN: `:${ports[i]}`,
-        QUORATE_COOKIE_FILE: join(folder, 'cookie'),
-        QUORATE_DATA_DIR: join(folder, `state ${i}`),
+        QUORATE_COOKIE_FILE: join(directory, 'cookie'),
+        QUORATE_DATA_DIR: join(directory, `state ${i}`),
         HEALTH_PORT: String(port),
       });
       return { program, ready: `http://127.0.0.1:${port}/ready` };

@@ -20,16 +20,16 @@ const ENTRIES = [
 ];
 const texts = readRepositoryTexts();
 /** Names that examples use without declaring them. They get the type `any`. */
-const OF_THE_READER = `Counter Door Ledger Reporter Room Rooms Server Store Worker acceptors assert ballot clients closeIdleConnections cluster cookie counter
+const PLACEHOLDERS = `Counter Door Ledger Reporter Room Rooms Server Store Worker acceptors assert ballot clients closeIdleConnections cluster cookie counter
   database door fetchPrice from id load message migrate milkTask myRegistry n1 name node page pid pino quorate readFile recount ref report
   risky room schedule sendInvoices ship sendMail sendReport sent server signal specs start task tasks teaTask ticker timer to
   transfer tree urls user warmCache worker`;
 
 /** Declares all exports as globals. `self` is a process in some examples, and the exported function in others. */
-function writeNames(folder: string): void {
+function writeGlobals(directory: string): void {
   const names = ENTRIES.flatMap((entry, i) => {
     const exported = JSON.stringify(join(repositoryRoot, 'dist', entry, 'index.js'));
-    writeFileSync(join(folder, `entry${i}.d.ts`), `export * from ${exported};\nexport as namespace entry${i};\n`);
+    writeFileSync(join(directory, `entry${i}.d.ts`), `export * from ${exported};\nexport as namespace entry${i};\n`);
     const index = texts.find(({ path }) => path === `${entry}/index.ts`)?.text ?? '';
     return Array.from(index.matchAll(/^export (?:type )?\{([^}]+)\}/gm), ([, list = '']) => list.split(','))
       .flat()
@@ -37,28 +37,28 @@ function writeNames(folder: string): void {
       .filter((name) => name !== '' && name !== 'self')
       .map((name) => `import ${name} = entry${i}.${name};`);
   });
-  const others = OF_THE_READER.split(/\s+/).map((name) => `declare const ${name}: any;\ntype ${name} = any;`);
+  const others = PLACEHOLDERS.split(/\s+/).map((name) => `declare const ${name}: any;\ntype ${name} = any;`);
   const self = 'declare const self: Self & (() => Self);\n';
-  writeFileSync(join(folder, 'names.d.ts'), [...names, ...others, self].join('\n'));
+  writeFileSync(join(directory, 'names.d.ts'), [...names, ...others, self].join('\n'));
 }
 
 /** Compiles the programs, which are keyed by file name, and returns the compiler's errors. */
 function compile(programs: ReadonlyMap<string, string>): string[] {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-docstrings-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-docstrings-'));
   try {
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
-    writeNames(folder);
-    for (const [name, code] of programs) writeFileSync(join(folder, `${name}.ts`), `${code}export {};\n`);
-    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'));
+    writeGlobals(directory);
+    for (const [name, code] of programs) writeFileSync(join(directory, `${name}.ts`), `${code}export {};\n`);
+    writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
     const [target, module, lib] = ['es2022', 'nodenext', ['es2023', 'esnext.disposable']];
     const strictness = { strict: true, exactOptionalPropertyTypes: true, skipLibCheck: true };
     const compilerOptions = { target, module, lib, types: ['node'], noEmit: true, ...strictness };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
     const compiler = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
-    const { stdout, stderr } = spawnSync(process.execPath, [compiler], { cwd: folder, encoding: 'utf8' });
+    const { stdout, stderr } = spawnSync(process.execPath, [compiler], { cwd: directory, encoding: 'utf8' });
     return `${stdout}${stderr}`.split('\n').filter((line) => line !== '');
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -34,7 +34,7 @@ const SOURCES =
 /**
  * The patterns by which those sources name a code: a constructor call, a `code` or `reason` field, a type or a list.
  */
-const PLACES: readonly RegExp[] = [
+const CODE_PATTERNS: readonly RegExp[] = [
   /(?:new (?!BadArgument|Type)\w*Error|\bsuper|\bref(?:use|usal)|\bfailed)\(\s*([^,;]*)/g,
   /\b(?:code|reason): (\S+)/g,
   /\bcode(?:: string)? = ([^;]*);/g,
@@ -43,11 +43,11 @@ const PLACES: readonly RegExp[] = [
 ];
 
 /** Words that match the patterns but are not codes, such as the reasons of gaps and parts of messages. */
-const OTHERS: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused']);
+const NOT_CODES: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused']);
 
 function codesOf(source: string): string[] {
   const code = source.replace(/^ *(?:\/\/|\/?\*).*$/gm, '');
-  return PLACES.flatMap((place) => Array.from(code.matchAll(place), ([, text = '']) => text)).flatMap((text) =>
+  return CODE_PATTERNS.flatMap((place) => Array.from(code.matchAll(place), ([, text = '']) => text)).flatMap((text) =>
     Array.from(text.matchAll(/'([a-z]+(?:_[a-z]+)*)'/g), ([, word = '']) => word),
   );
 }
@@ -71,7 +71,7 @@ test('the page of error codes lists exactly the codes in the source', () => {
     ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),
     ...sources
       .flatMap(({ text }) => codesOf(text))
-      .filter((word) => !OTHERS.has(word) && (!LOG_CODES.has(word) || word === 'no_quorum')),
+      .filter((word) => !NOT_CODES.has(word) && (!LOG_CODES.has(word) || word === 'no_quorum')),
   ]);
   assert.ok(codes.size > 60);
   const explained = new Set(codesIn(page));

@@ -43,11 +43,11 @@ test('one-at-a-time: numbers are unique across nodes, and an aborted request blo
   const impatient = new AbortController();
   const ask = async (url: string, signal?: AbortSignal): Promise<number> =>
     Number(await (await fetch(url, signal === undefined ? {} : { signal })).text());
-  const tickets = Promise.all([...urls, ...urls, ...urls, ...urls].map((url) => ask(url)));
+  const numbers = Promise.all([...urls, ...urls, ...urls, ...urls].map((url) => ask(url)));
   const left = assert.rejects(Promise.all(urls.map((url) => ask(url, impatient.signal))), { name: 'AbortError' });
   impatient.abort();
   await left;
-  const given = new Set(await tickets);
+  const given = new Set(await numbers);
   assert.equal(given.size, 12);
   const last = await ask(urls[0] as string);
   assert.ok(last > Math.max(...given));
@@ -232,9 +232,11 @@ test('elixir: Node.js and Elixir each call a server of the other', async (contex
 });
 
 test('npm run example lists exactly the examples that exist', () => {
-  const folder = join(repositoryRoot, 'examples');
-  const begins = ['main.ts', 'node.test.ts'];
-  const programs = readdirSync(folder).filter((name) => begins.some((file) => existsSync(join(folder, name, file))));
+  const directory = join(repositoryRoot, 'examples');
+  const entryFiles = ['main.ts', 'node.test.ts'];
+  const programs = readdirSync(directory).filter((name) =>
+    entryFiles.some((file) => existsSync(join(directory, name, file))),
+  );
   const run = (...args: string[]): ReturnType<typeof spawnSync> =>
     spawnSync(process.execPath, [join(repositoryRoot, 'dist/test/tooling/example.js'), ...args], { encoding: 'utf8' });
   const listed = Array.from(String(run().stdout).matchAll(/^([\w-]+) +[A-Z].*\.$/gm), ([, name]) => name);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
 import { parse } from 'yaml';
-import type { ClusterAnswer, WorkAnswer } from '../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, CoordinationResponse } from '../../kv/node/dashboard/answers.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
@@ -15,7 +15,7 @@ import {
   checkCommands,
   findBlocks,
   findTypeErrors,
-  promisedLines,
+  expectedLines,
   runProgram,
   withProgram,
   type Block,
@@ -45,7 +45,9 @@ const blocks = pages.flatMap(({ path, text }) =>
  */
 function withSetup(all: Block[]): Block[] {
   const startsNode = ({ code }: Block): boolean => code.includes('quorate = await startQuorate(');
-  const setup = all.find((block) => startsNode(block) && !block.code.includes('quorate.stop()') && !isForThree(block));
+  const setup = all.find(
+    (block) => startsNode(block) && !block.code.includes('quorate.stop()') && !isQuickStart(block),
+  );
   const stop = '\nawait quorate.stop();\n';
   return all.map((block) => {
     if (block.language !== setup?.language) return block;
@@ -64,7 +66,7 @@ for (const block of blocks) {
     if (language === 'yaml') return assert.equal(typeof parse(code), 'object');
     if (language === 'ts') assert.deepEqual(await findTypeErrors(code), []);
     else assert.equal(language, 'js', 'The language of a block must be ts, js, sh or yaml.');
-    if (isForThree(block)) return runOnThree(block);
+    if (isQuickStart(block)) return runQuickStart(block);
     const { status, printed, stderr } = isOnRedis
       ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
       : isOnPostgres
@@ -72,18 +74,18 @@ for (const block of blocks) {
         : await runProgram(block);
     assert.deepEqual(
       { status, printed, stderr: status === 0 ? '' : stderr },
-      { status: 0, printed: promisedLines(code), stderr: '' },
+      { status: 0, printed: expectedLines(code), stderr: '' },
     );
   });
 }
 
 /** The quick start keeps running, and is started in three terminals. */
-function isForThree({ code }: Program): boolean {
+function isQuickStart({ code }: Program): boolean {
   return code.includes("console.log('Dashboard:'");
 }
 
 /** Checks that no tick runs twice, that ticks continue after a kill, and that the dashboard shows the schedule. */
-function runOnThree(program: Program): Promise<void> {
+function runQuickStart(program: Program): Promise<void> {
   return withProgram(program, [], async ({ args, ...place }) => {
     const nodes = [1, 2, 3].map(() => {
       const child = spawn(process.execPath, args, { ...place, stdio: ['ignore', 'pipe', 'ignore'] });
@@ -91,25 +93,29 @@ function runOnThree(program: Program): Promise<void> {
       createInterface(child.stdout).on('line', (line) => lines.push(line));
       return { child, lines, ended: once(child, 'close') };
     });
-    const said = (what: string): string[] =>
+    const linesStartingWith = (what: string): string[] =>
       nodes.flatMap(({ lines }) => lines.filter((line) => line.startsWith(what)));
     const ask = async <T>(path: string): Promise<T> =>
-      (await (await fetch(`${said('Dashboard:')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
+      (await (await fetch(`${linesStartingWith('Dashboard:')[0]?.split(' ').at(-1)}data/${path}`)).json()) as T;
     const allAreShown = async (): Promise<boolean> => {
-      const { status, nodes: shown } = await ask<ClusterAnswer>('cluster');
+      const { status, nodes: shown } = await ask<ClusterResponse>('cluster');
       return shown.length === 3 && status?.conditions.length === 0;
     };
     try {
       await until(
-        async () => said('Dashboard:').length === 3 && said('Running').length > 0 && allAreShown(),
+        async () =>
+          linesStartingWith('Dashboard:').length === 3 && linesStartingWith('Running').length > 0 && allAreShown(),
         'a tick',
         60_000,
       );
       nodes[2]?.child.kill('SIGKILL');
-      const before = said('Running').length;
-      await until(() => said('Running').length >= before + 2, 'two more ticks', 60_000);
-      assert.deepEqual(said('Running'), [...new Set(said('Running'))]);
-      await until(async () => (await ask<WorkAnswer>('work')).schedules.total === 1, 'the schedule on the dashboard');
+      const before = linesStartingWith('Running').length;
+      await until(() => linesStartingWith('Running').length >= before + 2, 'two more ticks', 60_000);
+      assert.deepEqual(linesStartingWith('Running'), [...new Set(linesStartingWith('Running'))]);
+      await until(
+        async () => (await ask<CoordinationResponse>('work')).schedules.total === 1,
+        'the schedule on the dashboard',
+      );
     } finally {
       for (const { child } of nodes) child.kill('SIGKILL');
       await Promise.all(nodes.map(({ ended }) => ended));
@@ -125,7 +131,7 @@ async function startUrls(t: TestContext): Promise<string> {
 test('a program whose output differs from its comments is detected', async () => {
   const code = "import * as runtime from 'quorate/runtime';\nconsole.log(typeof runtime); // -> number\n";
   assert.deepEqual((await runProgram({ language: 'js', code })).printed, ['object']);
-  assert.deepEqual(promisedLines(code), ['number']);
+  assert.deepEqual(expectedLines(code), ['number']);
   assert.notEqual((await runProgram({ language: 'js', code: "import 'quorate/nothing';\n" })).status, 0);
 });
 

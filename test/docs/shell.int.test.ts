@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Machine } from '../kv/tools/cli/command.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
-import { findBlocks, promisedLines } from './blocks.ts';
+import { findBlocks, expectedLines } from './blocks.ts';
 
 const README = join(repositoryRoot, 'examples', 'shell', 'README.md');
 
@@ -14,12 +14,12 @@ for (const { line, code } of findBlocks(readFileSync(README, 'utf8')).filter(({ 
     const machine = await Machine.create(context);
     const { status, stdout, stderr } = await machine.run(['node', '1', '--cluster-size', '1'], code);
     assert.equal(status, 0, stderr);
-    const promised = promisedLines(code);
-    assert.ok(promised.length > 2);
+    const expected = expectedLines(code);
+    assert.ok(expected.length > 2);
     const printed = stdout.trimEnd().split('\n');
     assert.deepEqual(
-      printed.filter((text) => promised.includes(text)),
-      promised,
+      printed.filter((text) => expected.includes(text)),
+      expected,
       stdout,
     );
   });

@@ -15,7 +15,7 @@ const RUNNERS: Readonly<Record<string, readonly string[]>> = {
   vitest: [VITEST, 'run', '--no-color', '--testTimeout=60000', '--hookTimeout=60000'],
 };
 /** A test that must fail: two nodes increment a counter without a lock, so one update can be lost. */
-const CARELESS = `
+const RACY_TEST = `
 import { kv } from 'quorate';
 import { simulate } from 'quorate/test';
 const count = async () => kv.set('visits', ((await kv.get('visits')) ?? 0) + 1);
@@ -41,13 +41,13 @@ function run(runner: string, cwd: string, file: string): { readonly status: numb
 
 /** Creates a project that has the package and one test file, and returns its directory. */
 function writeTest(t: TestContext, text: string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-testing-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(packageRoot, join(folder, 'node_modules', 'quorate'));
-  symlinkSync(join(repositoryRoot, 'node_modules', 'vitest'), join(folder, 'node_modules', 'vitest'));
-  writeFileSync(join(folder, 'visits.test.mjs'), text);
-  return folder;
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-testing-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, 'node_modules'));
+  symlinkSync(packageRoot, join(directory, 'node_modules', 'quorate'));
+  symlinkSync(join(repositoryRoot, 'node_modules', 'vitest'), join(directory, 'node_modules', 'vitest'));
+  writeFileSync(join(directory, 'visits.test.mjs'), text);
+  return directory;
 }
 
 for (const [runner, file, passed] of [
@@ -61,8 +61,8 @@ for (const [runner, file, passed] of [
   });
 
   test(`${runner} prints the seed and the events of a failed simulation, and exits`, (t) => {
-    const folder = writeTest(t, `import { test } from '${runner}';${CARELESS}`);
-    const { status, output } = run(runner, folder, 'visits.test.mjs');
+    const directory = writeTest(t, `import { test } from '${runner}';${RACY_TEST}`);
+    const { status, output } = run(runner, directory, 'visits.test.mjs');
     assert.equal(status, 1, output);
     assert.match(
       output,

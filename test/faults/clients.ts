@@ -8,7 +8,7 @@ import type { LocalNode } from '../../runtime/index.ts';
 import { readVersioned, VersionConflict, writeVersioned, type Versioned } from '../kit/versioned.ts';
 import { Random } from '../../kv/tools/testing/random.ts';
 import { kindOf } from './registers.ts';
-import { now, type Action, type Ending, type HistoryWriter, type Result } from './history.ts';
+import { now, type Action, type Completion, type HistoryWriter, type Result } from './history.ts';
 
 /** A negative control: a way in which the client, not the store, falsifies its history. The checker must detect it. */
 export type Cheat = 'none' | 'stale-reads' | 'lost-writes' | 'double-appends';
@@ -174,7 +174,7 @@ export class Load {
     return this.#record(key, { kind: 'readList' }, async () => ({ result: { list: (await read()) ?? [] } }));
   }
 
-  async #record(key: string, action: Action, operate: (id: string) => Promise<Ending>): Promise<Recorded> {
+  async #record(key: string, action: Action, operate: (id: string) => Promise<Completion>): Promise<Recorded> {
     const id = `${this.#options.prefix}.${++this.#operations}`;
     this.#history.call(id, key, action);
     const end = await operate(id).catch(failure);
@@ -192,7 +192,7 @@ interface Recorded {
   readonly result: Result | null;
 }
 
-function endingOf<T>(result: GetResult<T>, show: (value: T) => Result): Ending {
+function endingOf<T>(result: GetResult<T>, show: (value: T) => Result): Completion {
   return result.ok ? { result: show(result.value) } : { failed: result.outcome, code: result.error };
 }
 
@@ -200,7 +200,7 @@ function shown({ ver, val }: Versioned<string>, written: boolean): Result {
   return { ver, value: val, written };
 }
 
-function failure(error: unknown): Ending {
+function failure(error: unknown): Completion {
   if (!(error instanceof StoreError)) throw error;
   return { failed: error.outcome, code: error.code };
 }

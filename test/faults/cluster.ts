@@ -32,13 +32,13 @@ interface Member {
   starts: number;
   isPaused: boolean;
   /** Whether the node belongs to the cluster. The spare node does so only while the cluster has grown. */
-  isPart: boolean;
+  isInCluster: boolean;
   /** Whether the node is starting or is being stopped, so that its exit is expected. */
   isBusy: boolean;
 }
 
 export class FaultCluster {
-  readonly folder: string;
+  readonly directory: string;
   readonly #settings: ClusterSettings;
   readonly #network: Network;
   readonly #members: readonly Member[];
@@ -48,8 +48,8 @@ export class FaultCluster {
   /** True from the start of `grow` to the end of `shrink`. */
   isResizing = false;
 
-  private constructor(folder: string, network: Network, settings: ClusterSettings) {
-    this.folder = folder;
+  private constructor(directory: string, network: Network, settings: ClusterSettings) {
+    this.directory = directory;
     this.#network = network;
     this.#settings = settings;
     this.#members = Array.from({ length: settings.nodes + 1 }, (_, index) => ({
@@ -58,7 +58,7 @@ export class FaultCluster {
       program: null,
       starts: 0,
       isPaused: false,
-      isPart: index < settings.nodes,
+      isInCluster: index < settings.nodes,
       isBusy: true,
     }));
   }
@@ -80,7 +80,7 @@ export class FaultCluster {
   }
 
   get numbers(): number[] {
-    return this.#parts.map(({ number }) => number);
+    return this.#current.map(({ number }) => number);
   }
 
   /** The number of the node that joins when the cluster grows. */
@@ -100,7 +100,7 @@ export class FaultCluster {
       tuning,
       listen: place.listen,
       routes: Object.fromEntries([...place.routes].map(([other, route]) => [this.#member(other).name, route])),
-      folder: this.folder,
+      directory: this.directory,
       load: { ...load, seed: seed * 100 + number * 10 + member.starts, prefix: `${number}.${member.starts}` },
     };
     const program = new NodeProgram<Command>(options, { program: PROGRAM, ...place });
@@ -149,7 +149,7 @@ export class FaultCluster {
       boolean,
     ];
     const { hasQuorum, connected, waits } = status;
-    if (isUp && hasQuorum && waits.length === 0 && connected === this.#parts.length) return null;
+    if (isUp && hasQuorum && waits.length === 0 && connected === this.#current.length) return null;
     return `${name}: up ${isUp}, connected ${connected}, waits: ${waits.join('; ')}`;
   }
 
@@ -157,8 +157,8 @@ export class FaultCluster {
   async grow(): Promise<void> {
     const member = this.#member(this.spare);
     this.isResizing = true;
-    await this.#resize(this.#parts.length + 1);
-    member.isPart = true;
+    await this.#resize(this.#current.length + 1);
+    member.isInCluster = true;
     await this.start(member.number);
     await this.load(member.number);
   }
@@ -167,8 +167,8 @@ export class FaultCluster {
   async shrink(): Promise<void> {
     const member = this.#member(this.spare);
     await this.stop(member.number);
-    member.isPart = false;
-    await this.#resize(this.#parts.length);
+    member.isInCluster = false;
+    await this.#resize(this.#current.length);
     this.isResizing = false;
   }
 
@@ -210,7 +210,7 @@ export class FaultCluster {
   async settle(timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const problems = (await Promise.all(this.#parts.map((member) => this.#problemOf(member)))).filter(Boolean);
+      const problems = (await Promise.all(this.#current.map((member) => this.#problemOf(member)))).filter(Boolean);
       if (problems.length === 0) return;
       if (performance.now() > deadline) throw new Error(`not settled after ${timeoutMs} ms: ${problems.join(' | ')}`);
       await new Promise((resolve) => setTimeout(resolve, 100));
@@ -244,8 +244,8 @@ export class FaultCluster {
   }
 
   async histories(): Promise<string[]> {
-    const files = await readdir(this.folder);
-    return files.filter((file) => file.endsWith('.history')).map((file) => join(this.folder, file));
+    const files = await readdir(this.directory);
+    return files.filter((file) => file.endsWith('.history')).map((file) => join(this.directory, file));
   }
 
   async end(): Promise<void> {
@@ -254,7 +254,7 @@ export class FaultCluster {
       await member.program?.kill();
     }
     await this.#network.close();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 
   #ended(member: Member, program: NodeProgram<Command>): void {
@@ -267,8 +267,8 @@ export class FaultCluster {
     this.#network.moved(member.number, null);
   }
 
-  get #parts(): readonly Member[] {
-    return this.#members.filter(({ isPart }) => isPart);
+  get #current(): readonly Member[] {
+    return this.#members.filter(({ isInCluster }) => isInCluster);
   }
 
   #member(number: number): Member {

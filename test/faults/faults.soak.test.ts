@@ -75,7 +75,7 @@ test('histories are linearizable with killed, restarted and paused nodes and wit
   });
   t.diagnostic(summary(report));
   assert.deepEqual(report.violations, [], [inspect(report.violations, { depth: 5 }), ...lines].join('\n'));
-  assert.deepEqual(report.troubles, [], lines.join('\n'));
+  assert.deepEqual(report.problems, [], lines.join('\n'));
   assert.deepEqual(Object.keys(report.faults).sort(), ['kill', 'link', 'restart', 'stop']);
 });
 
@@ -92,7 +92,7 @@ test(
     });
     t.diagnostic(summary(report));
     assert.deepEqual(report.violations, []);
-    assert.deepEqual(report.troubles, []);
+    assert.deepEqual(report.problems, []);
   },
 );
 
@@ -100,6 +100,6 @@ for (const cheat of ['stale-reads', 'lost-writes', 'double-appends'] as const) {
   test(`a client that falsifies its history is detected: ${cheat}`, async () => {
     const report = await run({ ...NO_FAULTS, durationMs: 1_000, cheat, progress: () => undefined });
     assert.ok(report.violations.some(({ what }) => what === 'not linearizable'));
-    assert.deepEqual(report.troubles, []);
+    assert.deepEqual(report.problems, []);
   });
 }

@@ -37,12 +37,12 @@ export interface Operation {
 }
 
 /** How an operation ended: with a result, or with an error and the outcome that the error reported. */
-export type Ending =
+export type Completion =
   { readonly result: Result } | { readonly failed: 'unknown' | 'not-applied' | 'applied'; readonly code: string };
 
 type Line =
   | { readonly call: string; readonly at: number; readonly key: string; readonly action: Action }
-  | { readonly end: string; readonly at: number; readonly ending: Ending };
+  | { readonly end: string; readonly at: number; readonly ending: Completion };
 
 export function now(): number {
   return Number(process.hrtime.bigint());
@@ -59,7 +59,7 @@ export class HistoryWriter {
     this.#write({ call: id, at: now(), key, action });
   }
 
-  end(id: string, ending: Ending): void {
+  end(id: string, ending: Completion): void {
     this.#write({ end: id, at: now(), ending });
   }
 

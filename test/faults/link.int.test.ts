@@ -9,11 +9,11 @@ import { Link } from './link.ts';
 
 interface Ends {
   readonly link: Link;
-  readonly near: Socket;
-  readonly far: Socket;
+  readonly clientEnd: Socket;
+  readonly serverEnd: Socket;
   /** The chunks that each end has received. */
-  readonly atFar: Buffer[];
-  readonly atNear: Buffer[];
+  readonly atServer: Buffer[];
+  readonly atClient: Buffer[];
 }
 
 async function connected(t: TestContext): Promise<Ends> {
@@ -21,17 +21,17 @@ async function connected(t: TestContext): Promise<Ends> {
   const link = await Link.open(() => random.unit());
   const server: Server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
-  link.leadTo((server.address() as AddressInfo).port);
-  const near = connect(link.port, '127.0.0.1').on('error', () => undefined);
-  const [far] = (await once(server, 'connection')) as [Socket];
-  far.on('error', () => undefined);
+  link.setTarget((server.address() as AddressInfo).port);
+  const clientEnd = connect(link.port, '127.0.0.1').on('error', () => undefined);
+  const [serverEnd] = (await once(server, 'connection')) as [Socket];
+  serverEnd.on('error', () => undefined);
   t.after(async () => {
-    near.destroy();
-    far.destroy();
+    clientEnd.destroy();
+    serverEnd.destroy();
     server.close();
     await link.close();
   });
-  return { link, near, far, atFar: collect(far), atNear: collect(near) };
+  return { link, clientEnd, serverEnd, atServer: collect(serverEnd), atClient: collect(clientEnd) };
 }
 
 function collect(socket: Socket): Buffer[] {
@@ -45,34 +45,34 @@ function textOf(chunks: readonly Buffer[]): string {
 }
 
 test('an open link forwards all bytes in order in both directions, and forwards the end of the connection', async (t) => {
-  const { near, far, atFar, atNear } = await connected(t);
+  const { clientEnd, serverEnd, atServer, atClient } = await connected(t);
   const text = Array.from({ length: 200_000 }, (_, i) => `${i} `).join('');
-  near.write(text);
-  far.write('back');
-  await until(() => textOf(atFar) === text && textOf(atNear) === 'back', 'all bytes');
-  near.end();
-  await once(far, 'end');
+  clientEnd.write(text);
+  serverEnd.write('back');
+  await until(() => textOf(atServer) === text && textOf(atClient) === 'back', 'all bytes');
+  clientEnd.end();
+  await once(serverEnd, 'end');
 });
 
 test('a silent link holds back the data in one direction, and delivers it when it opens', async (t) => {
-  const { link, near, far, atFar, atNear } = await connected(t);
-  near.write('before ');
-  await until(() => textOf(atFar) === 'before ', 'the data from before the silence');
+  const { link, clientEnd, serverEnd, atServer, atClient } = await connected(t);
+  clientEnd.write('before ');
+  await until(() => textOf(atServer) === 'before ', 'the data from before the silence');
   link.set({ kind: 'silent', towards: 'there' });
-  near.write('meanwhile');
-  far.write('answer');
-  await until(() => textOf(atNear) === 'answer', 'the data in the opposite direction');
-  assert.equal(textOf(atFar), 'before ');
+  clientEnd.write('meanwhile');
+  serverEnd.write('answer');
+  await until(() => textOf(atClient) === 'answer', 'the data in the opposite direction');
+  assert.equal(textOf(atServer), 'before ');
   link.set({ kind: 'open' });
-  await until(() => textOf(atFar) === 'before meanwhile', 'the held data');
+  await until(() => textOf(atServer) === 'before meanwhile', 'the held data');
 });
 
 test('a silent link does not forward a reset until it opens', async (t) => {
-  const { link, near, far } = await connected(t);
+  const { link, clientEnd, serverEnd } = await connected(t);
   link.set({ kind: 'silent', towards: 'both' });
   let isClosed = false;
-  near.on('close', () => (isClosed = true));
-  far.resetAndDestroy();
+  clientEnd.on('close', () => (isClosed = true));
+  serverEnd.resetAndDestroy();
   await new Promise((resolve) => setTimeout(resolve, 50));
   assert.equal(isClosed, false);
   link.set({ kind: 'open' });
@@ -80,9 +80,9 @@ test('a silent link does not forward a reset until it opens', async (t) => {
 });
 
 test('a cut link resets its connections and refuses new connections until it opens', async (t) => {
-  const { link, near, far } = await connected(t);
+  const { link, clientEnd, serverEnd } = await connected(t);
   link.set({ kind: 'cut' });
-  await until(() => near.destroyed && far.destroyed, 'both ends to be reset');
+  await until(() => clientEnd.destroyed && serverEnd.destroyed, 'both ends to be reset');
   const refused = connect(link.port, '127.0.0.1').on('error', () => undefined);
   await until(() => refused.destroyed, 'the new connection to be refused');
   link.set({ kind: 'open' });
@@ -92,13 +92,13 @@ test('a cut link resets its connections and refuses new connections until it ope
 });
 
 test('a slow link delays data and keeps its order', async (t) => {
-  const { link, near, atFar } = await connected(t);
+  const { link, clientEnd, atServer } = await connected(t);
   link.set({ kind: 'slow', delayMs: 60, jitterMs: 40 });
   const from = performance.now();
   for (let i = 0; i < 5; i++) {
-    near.write(`${i} `);
+    clientEnd.write(`${i} `);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  await until(() => textOf(atFar) === '0 1 2 3 4 ', 'all bytes');
+  await until(() => textOf(atServer) === '0 1 2 3 4 ', 'all bytes');
   assert.ok(performance.now() - from >= 60);
 });

@@ -44,7 +44,7 @@ export class Link {
   }
 
   /** Sets the port of the target node. Null means that the node is down. */
-  leadTo(port: number | null): void {
+  setTarget(port: number | null): void {
     this.#targetPort = port;
   }
 

@@ -7,7 +7,7 @@ import { parseOptions, replayCommand, usage, UsageError, type FaultsOptions } fr
 import { run, type RunReport } from './run.ts';
 
 function describe(report: RunReport, options: FaultsOptions): string {
-  const { operations, faults, failures, violations, troubles } = report;
+  const { operations, faults, failures, violations, problems: troubles } = report;
   const list = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
       .map(([name, count]) => `${count} ${name}`)
@@ -29,7 +29,7 @@ function describeGaps({ gapsMs }: RunReport): string {
   return texts.join(', ') || 'none';
 }
 
-function isGood({ violations, troubles }: RunReport): boolean {
+function isGood({ violations, problems: troubles }: RunReport): boolean {
   return violations.length === 0 && troubles.length === 0;
 }
 

@@ -6,12 +6,12 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Random } from '../../kv/tools/testing/random.ts';
-import { drawPart, type Breakage, type Network, type Place, type Route } from './network.ts';
+import { drawSubset, type Breakage, type Network, type Place, type Route } from './network.ts';
 
 const execute = promisify(execFile);
 const PORT = 9_100;
 /** A MAC address that no interface on the bridge has, so packets to it are dropped silently. */
-const NOBODY = '02:00:00:00:de:ad';
+const UNUSED_MAC = '02:00:00:00:de:ad';
 
 /** Returns why network namespaces are unavailable, or null if they are available. */
 export function whyNoNamespaces(): string | null {
@@ -69,7 +69,7 @@ export class NamespaceNetwork implements Network {
   }
 
   draw(random: Random, numbers: readonly number[]): Breakage {
-    const part = drawPart(random, numbers);
+    const part = drawSubset(random, numbers);
     const others = numbers.filter((number) => !part.includes(number));
     const victim = random.pick(part);
     switch (random.below(this.#hasNetem ? 4 : 3)) {
@@ -97,7 +97,9 @@ export class NamespaceNetwork implements Network {
   /** Drops the packets from the nodes `from` to the nodes `to`, and optionally those in the opposite direction. */
   cut(from: readonly number[], to: readonly number[], ways: 'one way' | 'both ways'): Breakage {
     const commands = from.flatMap((a) =>
-      to.flatMap((b) => (ways === 'one way' ? [this.#lose(a, b)] : [this.#lose(a, b), this.#lose(b, a)])),
+      to.flatMap((b) =>
+        ways === 'one way' ? [this.#dropCommands(a, b)] : [this.#dropCommands(a, b), this.#dropCommands(b, a)],
+      ),
     );
     const between = ways === 'one way' ? (['from', 'to'] as const) : (['between', 'and'] as const);
     return this.#commands(
@@ -152,12 +154,12 @@ export class NamespaceNetwork implements Network {
   }
 
   /** Returns the `ip` arguments that start and stop dropping the packets from one node to another. */
-  #lose(from: number, to: number): [begin: string[], end: string[]] {
-    const neighbour = ['-n', this.#space(from), 'neigh'];
+  #dropCommands(from: number, to: number): [begin: string[], end: string[]] {
+    const neighbor = ['-n', this.#space(from), 'neigh'];
     const where = [addressOf(to), 'dev', 'e0'];
     return [
-      [...neighbour, 'replace', addressOf(to), 'lladdr', NOBODY, 'dev', 'e0', 'nud', 'permanent'],
-      [...neighbour, 'del', ...where],
+      [...neighbor, 'replace', addressOf(to), 'lladdr', UNUSED_MAC, 'dev', 'e0', 'nud', 'permanent'],
+      [...neighbor, 'del', ...where],
     ];
   }
 

@@ -35,7 +35,7 @@ export interface Network {
 }
 
 /** Picks a random subset of the nodes that is neither empty nor complete. */
-export function drawPart(random: Random, numbers: readonly number[]): number[] {
+export function drawSubset(random: Random, numbers: readonly number[]): number[] {
   const rest = [...numbers];
   const count = 1 + random.below(numbers.length - 1);
   return Array.from({ length: count }, () => rest.splice(random.below(rest.length), 1)[0] as number).sort();

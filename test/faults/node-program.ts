@@ -17,7 +17,7 @@ export interface NodeOptions {
   readonly listen: { readonly host: string; readonly port?: number };
   /** The address at which this node reaches each other node. */
   readonly routes: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
-  readonly folder: string;
+  readonly directory: string;
   readonly load: LoadOptions;
 }
 
@@ -27,9 +27,9 @@ export type Command = 'load' | 'halt' | 'status' | 'isUp' | 'ready' | 'fill' | '
 const MANY = 'many';
 
 const options = JSON.parse(process.argv[2] ?? '{}') as NodeOptions;
-const history = new HistoryWriter(join(options.folder, `${options.load.prefix}.history`));
+const history = new HistoryWriter(join(options.directory, `${options.load.prefix}.history`));
 
-async function carryOut(quorate: Quorate, load: Load, op: Command, args: readonly unknown[]): Promise<unknown> {
+async function execute(quorate: Quorate, load: Load, op: Command, args: readonly unknown[]): Promise<unknown> {
   switch (op) {
     case 'load':
       load.start();
@@ -79,7 +79,7 @@ function answer(id: number, work: Promise<unknown>): void {
 }
 
 async function start(): Promise<number> {
-  const { name, clusterSize, peers, tuning, listen, routes, folder } = options;
+  const { name, clusterSize, peers, tuning, listen, routes, directory } = options;
   const quorate = await startQuorate({
     name,
     cookie: 'faults',
@@ -88,12 +88,12 @@ async function start(): Promise<number> {
     ...tuning,
     listen,
     resolve: (other) => routes[other] ?? null,
-    dataDir: join(folder, name),
+    dataDir: join(directory, name),
   });
   quorate.on('dataLost', (bucket) => process.stderr.write(`DATA LOST in ${bucket}\n`));
   const load = new Load(quorate.node, history, options.load);
   process.on('message', ({ id, op, args }: { id: number; op: Command; args: readonly unknown[] }) => {
-    answer(id, carryOut(quorate, load, op, args));
+    answer(id, execute(quorate, load, op, args));
   });
   return quorate.node.port ?? 0;
 }

@@ -42,11 +42,11 @@ export function parseOptions(args: readonly string[], freshSeed: number): Faults
   const values = parseValues(args);
   return {
     minutes: inRange('minutes', values.minutes ?? '1', 0.01, 10_000),
-    seed: whole('seed', values.seed ?? String(freshSeed), 0, 999_999_999),
-    nodes: whole('nodes', values.nodes ?? '3', 3, 5),
+    seed: integerInRange('seed', values.seed ?? String(freshSeed), 0, 999_999_999),
+    nodes: integerInRange('nodes', values.nodes ?? '3', 3, 5),
     faults: parseKinds(values.faults ?? 'kill,restart,stop,resize,link'),
-    clients: whole('clients', values.clients ?? '4', 1, 64),
-    keys: whole('keys', values.keys ?? '0', 0, 10_000_000),
+    clients: integerInRange('clients', values.clients ?? '4', 1, 64),
+    keys: integerInRange('keys', values.keys ?? '0', 0, 10_000_000),
     vary: values.vary ?? false,
     json: values.json ?? false,
     help: values.help ?? false,
@@ -82,16 +82,16 @@ function parseTable(
   return parseArgs({ args: [...args], options: OPTIONS, strict: true }).values;
 }
 
-function inRange(option: string, text: string, least: number, most: number): number {
+function inRange(option: string, text: string, min: number, max: number): number {
   const value = Number(text);
-  if (text.trim() === '' || !(value >= least && value <= most)) {
-    throw new UsageError(`--${option} must be a number from ${least} to ${most}, not '${text}'`);
+  if (text.trim() === '' || !(value >= min && value <= max)) {
+    throw new UsageError(`--${option} must be a number from ${min} to ${max}, not '${text}'`);
   }
   return value;
 }
 
-function whole(option: string, text: string, least: number, most: number): number {
-  const value = inRange(option, text, least, most);
+function integerInRange(option: string, text: string, min: number, max: number): number {
+  const value = inRange(option, text, min, max);
   if (!Number.isInteger(value)) throw new UsageError(`--${option} must be an integer, not '${text}'`);
   return value;
 }

@@ -47,7 +47,7 @@ export interface RunReport {
   readonly gapsMs: Readonly<Partial<Record<FaultKind, readonly number[]>>>;
   readonly violations: readonly Violation[];
   /** Problems other than violations: an unexpected exit, lost data, or a cluster that did not recover. */
-  readonly troubles: readonly string[];
+  readonly problems: readonly string[];
 }
 
 const READY_MS = 120_000;
@@ -92,7 +92,7 @@ class Run {
   readonly #active = new Set<Promise<void>>();
   readonly #ending = new AbortController();
   readonly #counts: Partial<Record<FaultKind, number>> = {};
-  readonly #troubles: string[] = [];
+  readonly #problems: string[] = [];
   readonly #past: PastFault[] = [];
   readonly #startedAt = performance.now();
 
@@ -109,27 +109,27 @@ class Run {
     await cluster.settle(READY_MS);
     await cluster.fill(this.#options.keys);
     await Promise.all(cluster.numbers.map((number) => cluster.load(number)));
-    this.#tell(`${this.#options.nodes} nodes are up and under load`);
+    this.#log(`${this.#options.nodes} nodes are up and under load`);
     const loadedAt = now();
-    await this.#breakThings();
-    this.#tell('all faults are repaired');
-    await this.#becomeWell();
+    await this.#injectFaults();
+    this.#log('all faults are repaired');
+    await this.#recover();
     const haltedAt = now();
     await this.#readFinally();
     return this.#report(loadedAt, haltedAt);
   }
 
-  async #breakThings(): Promise<void> {
+  async #injectFaults(): Promise<void> {
     const { signal, durationMs, overtimeMs = 0, faults } = this.#options;
     const due = performance.now() + durationMs;
     const deadline = (): number => (faults.every((kind) => kind in this.#counts) ? due : due + overtimeMs);
     while (performance.now() < deadline() && !signal.aborted && this.#cluster.crashes.length === 0) {
       await this.#pause(this.#random.between(...GAP_MS), signal);
       if (this.#active.size >= AT_ONCE_MAX || faults.length === 0) continue;
-      const fault = drawFault(this.#random, this.#seldomest(faults), this.#cluster, this.#network);
+      const fault = drawFault(this.#random, this.#rarestKinds(faults), this.#cluster, this.#network);
       if (fault === null) continue;
-      const over = this.#carryOut(fault)
-        .catch((error: unknown) => void this.#troubles.push(`${fault.text}: ${String(error)}`))
+      const over = this.#inject(fault)
+        .catch((error: unknown) => void this.#problems.push(`${fault.text}: ${String(error)}`))
         .finally(() => this.#active.delete(over));
       this.#active.add(over);
     }
@@ -141,63 +141,63 @@ class Run {
    * Returns the kinds that have occurred least often. Sometimes it returns all kinds, because those may be impossible
    * at the moment.
    */
-  #seldomest(kinds: readonly FaultKind[]): readonly FaultKind[] {
+  #rarestKinds(kinds: readonly FaultKind[]): readonly FaultKind[] {
     const least = Math.min(...kinds.map((kind) => this.#counts[kind] ?? 0));
     return this.#random.chance(0.3) ? kinds : kinds.filter((kind) => (this.#counts[kind] ?? 0) === least);
   }
 
   /** Begins a fault, waits, and ends it. The fault is also ended if the run finishes in the meantime. */
-  async #carryOut(fault: Fault): Promise<void> {
+  async #inject(fault: Fault): Promise<void> {
     this.#counts[fault.kind] = (this.#counts[fault.kind] ?? 0) + 1;
-    this.#tell(`${fault.text} for ${fault.durationMs.toFixed(0)} ms`);
+    this.#log(`${fault.text} for ${fault.durationMs.toFixed(0)} ms`);
     const from = now();
     await fault.begin();
     await this.#pause(fault.durationMs, this.#ending.signal);
     await fault.end();
     this.#past.push({ kind: fault.kind, from, to: now() });
-    this.#tell(`ended: ${fault.text}`);
+    this.#log(`ended: ${fault.text}`);
   }
 
-  async #becomeWell(): Promise<void> {
+  async #recover(): Promise<void> {
     try {
       const from = performance.now();
       await this.#cluster.settle(SETTLE_MS);
-      this.#tell(`all nodes are healthy after ${(performance.now() - from).toFixed(0)} ms`);
+      this.#log(`all nodes are healthy after ${(performance.now() - from).toFixed(0)} ms`);
       await delay(AFTERWARDS_MS);
       await this.#cluster.halt();
     } catch (error) {
-      this.#troubles.push(`no progress: ${(error as Error).message}`);
+      this.#problems.push(`no progress: ${(error as Error).message}`);
       await this.#cluster.halt().catch(() => undefined);
     }
   }
 
   async #readFinally(): Promise<void> {
-    await this.#lookForMissing();
+    await this.#checkFilledKeys();
     const { operations } = readHistory(await this.#cluster.histories());
     const keys = [...new Set(operations.map(({ key }) => key))].sort();
     try {
       await this.#cluster.readAll(keys);
     } catch (error) {
-      this.#troubles.push(`no progress: ${(error as Error).message}`);
+      this.#problems.push(`no progress: ${(error as Error).message}`);
     }
   }
 
-  async #lookForMissing(): Promise<void> {
+  async #checkFilledKeys(): Promise<void> {
     const { keys } = this.#options;
     for (const number of keys === 0 ? [] : this.#cluster.running) {
       const missing = await this.#cluster.missing(number, keys);
-      if (missing > 0) this.#troubles.push(`${missing} of ${keys} keys are missing on node ${number}`);
+      if (missing > 0) this.#problems.push(`${missing} of ${keys} keys are missing on node ${number}`);
     }
   }
 
   async #report(loadedAt: number, haltedAt: number): Promise<RunReport> {
     const { seed, nodes } = this.#options;
     const { operations, counts, failures } = readHistory(await this.#cluster.histories());
-    this.#tell(`checking ${operations.length} operations`);
+    this.#log(`checking ${operations.length} operations`);
     const perKey = new Map<string, number>();
     for (const { key } of operations) perKey.set(key, (perKey.get(key) ?? 0) + 1);
     const violations = checkHistory(operations);
-    this.#tell('checked');
+    this.#log('checked');
     return {
       seed,
       nodes,
@@ -208,7 +208,7 @@ class Run {
       longestGapMs: longestGapMs(operations, loadedAt, haltedAt),
       gapsMs: gapsByKind(operations, this.#past),
       violations,
-      troubles: [...this.#troubles, ...this.#cluster.crashes, ...this.#cluster.notes],
+      problems: [...this.#problems, ...this.#cluster.crashes, ...this.#cluster.notes],
     };
   }
 
@@ -216,7 +216,7 @@ class Run {
     await delay(ms, undefined, { signal }).catch(() => undefined);
   }
 
-  #tell(line: string): void {
+  #log(line: string): void {
     const seconds = ((performance.now() - this.#startedAt) / 1000).toFixed(1).padStart(6);
     this.#options.progress(`${seconds} s  ${line}`);
   }

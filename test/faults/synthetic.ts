@@ -57,7 +57,7 @@ export function makeHistory(seed: number, options: SyntheticOptions): Operation[
       at = isUnknown ? calledAt + 10 : answeredAt;
     }
   }
-  return carryOut(pending, random, options);
+  return applyAll(pending, random, options);
 }
 
 function chooseAction(kind: SyntheticOptions['kind'], random: Random): Action {
@@ -77,7 +77,7 @@ function chooseAction(kind: SyntheticOptions['kind'], random: Random): Action {
  * Applies the operations. The state of every kind of register is the list of its writers, from which `show` derives the
  * result.
  */
-function carryOut(pending: readonly Pending[], random: Random, { kind, fault }: SyntheticOptions): Operation[] {
+function applyAll(pending: readonly Pending[], random: Random, { kind, fault }: SyntheticOptions): Operation[] {
   const state: State = { list: [] };
   const former: (readonly string[])[] = [[]];
   /** The last version that each client saw. */

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { learnedTerm, readLearned } from '../../kv/bucket/learner/feed-terms.ts';
-import type { Fed } from '../../kv/bucket/learner/learner.ts';
-import { readPart, writePart } from '../../kv/bucket/listing.ts';
+import type { FeedEntry } from '../../kv/bucket/learner/learner.ts';
+import { readKeysPage, writeKeysPage } from '../../kv/bucket/listing.ts';
 import { unlessUnreadable } from '../../kv/errors.ts';
 import { decodeKey } from '../../kv/key.ts';
 import { readPage } from '../../kv/membership/transfer-client.ts';
@@ -58,13 +58,13 @@ function answers(
 export function createLists(): Target {
   return answers(
     'lists of keys',
-    (entries) => writePart({ next: 1, entries }, null),
-    (bytes) => readPart(bytes).entries,
+    (entries) => writeKeysPage({ next: 1, entries }, null),
+    (bytes) => readKeysPage(bytes).entries,
   );
 }
 
 export function createFeeds(): Target {
-  const fedOf = ([key, { cell }]: KeyedEntry): Fed => ({ kind: 'cell', key, cell });
+  const fedOf = ([key, { cell }]: KeyedEntry): FeedEntry => ({ kind: 'cell', key, cell });
   return answers(
     'feeds',
     (entries) => (learnedTerm(1, entries.map(fedOf)) as unknown[])[2],

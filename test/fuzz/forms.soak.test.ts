@@ -42,7 +42,7 @@ function formsUpTo(levels: number): Form[] {
 }
 
 /** Returns the encoding of the term after it was decoded, copied and encoded again, or null if it is rejected. */
-function sentOn(form: Form, keepFloats: boolean): string | null {
+function forward(form: Form, keepFloats: boolean): string | null {
   let term: unknown;
   try {
     term = decodeTerm(joined([VERSION], form), { keepFloats });
@@ -59,17 +59,17 @@ function sentOn(form: Form, keepFloats: boolean): string | null {
 for (const keepFloats of [false, true]) {
   test(`a map with any two small encodings as keys is rejected or can be forwarded (keepFloats: ${keepFloats})`, () => {
     const forms = formsUpTo(1);
-    const taken = forms.flatMap((one) => forms.filter((other) => sentOn(mapOf(one, other), keepFloats) !== null));
+    const taken = forms.flatMap((one) => forms.filter((other) => forward(mapOf(one, other), keepFloats) !== null));
     assert.ok(taken.length > 0.9 * forms.length ** 2);
   });
 
   test(`a map whose keys are two encodings of one term is rejected or can be forwarded (keepFloats: ${keepFloats})`, () => {
     const firsts = new Map<string | null, Form>();
     for (const form of formsUpTo(3)) {
-      const term = sentOn(form, keepFloats);
+      const term = forward(form, keepFloats);
       const first = firsts.get(term);
       if (first === undefined) firsts.set(term, form);
-      else sentOn(mapOf(first, form), keepFloats);
+      else forward(mapOf(first, form), keepFloats);
     }
   });
 }
@@ -77,7 +77,7 @@ for (const keepFloats of [false, true]) {
 test('a fun whose module or function is named like a JavaScript value is forwarded unchanged', () => {
   for (const name of [true, false, undefined, null].map(formOf)) {
     const fun = joined([Tag.EXPORT], name, name, formOf(0));
-    assert.equal(sentOn(fun, false), joined([VERSION], fun).join());
+    assert.equal(forward(fun, false), joined([VERSION], fun).join());
   }
 });
 

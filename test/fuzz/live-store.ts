@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
 import { localBucket } from '../../kv/bucket/context.ts';
-import { pushReply, pushRequest, replyTerm, requestTerm, sealOf } from '../../kv/bucket/wire.ts';
+import { pushReply, pushRequest, replyTerm, requestTerm, recipientIdOf } from '../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../kv/index.ts';
 import { encodeKey } from '../../kv/key.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
@@ -22,7 +22,7 @@ import { isAtom, nameAtom } from '../../runtime/term/atom.ts';
 import { isPid, Pid } from '../../runtime/term/pid.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
-import { InsideCluster } from '../kv/kit/cluster-inside.ts';
+import { InProcessCluster } from '../kv/kit/cluster-inside.ts';
 import { PEER } from './corpus.ts';
 import { membershipTerms } from './membership-terms.ts';
 import { mutate } from './mutate.ts';
@@ -38,12 +38,12 @@ export interface LiveStore {
   /** Rejects if a process of the store has exited or the store does not work. */
   check(): Promise<void>;
   /** Sends every corrupted variant of every sample message to every server. */
-  sendAllSpoilt(): Promise<void>;
+  sendAllCorruptions(): Promise<void>;
   stop(): Promise<void>;
 }
 
 export async function startLiveStore(): Promise<LiveStore> {
-  const cluster = new InsideCluster();
+  const cluster = new InProcessCluster();
   const quorate = await cluster.start(1, { clusterSize: 1 });
   const { node } = quorate;
   await node.run(() => PaxosKV.waitForBucket(BUCKET));
@@ -66,13 +66,13 @@ export async function startLiveStore(): Promise<LiveStore> {
       make(random) {
         const message = random.chance(0.3)
           ? mutate(random, random.pick(samples), samples)
-          : encodeTerm(spoil(random, random.pick(terms))).subarray(1);
+          : encodeTerm(corrupt(random, random.pick(terms))).subarray(1);
         return Buffer.concat([Buffer.from([random.below(256)]), message]);
       },
       run(input) {
         const first = input[0] ?? 0;
         const { name } = servers[first % servers.length] as (typeof servers)[0];
-        const message = readOrNull(input.subarray(1));
+        const message = tryDecode(input.subarray(1));
         if (message === undefined) return false;
         dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
         return true;
@@ -84,10 +84,10 @@ export async function startLiveStore(): Promise<LiveStore> {
       for (const { name, process } of servers) assert.ok(process.alive, `${name.name} has exited`);
       assert.deepEqual(cluster.logged.all('disk_failed', { peer: node.name }), []);
     },
-    async sendAllSpoilt() {
+    async sendAllCorruptions() {
       for (const term of terms) {
-        for (const spoilt of allSpoilt(term, added)) {
-          const message = readOrNull(encodeTerm(spoilt).subarray(1));
+        for (const corrupted of allCorruptions(term, added)) {
+          const message = tryDecode(encodeTerm(corrupted).subarray(1));
           for (const { name } of servers)
             dispatchForeign(node.scheduler, { kind: 'sendName', from: peer, name, message }, peer.nodeAtom);
         }
@@ -128,12 +128,12 @@ function withPart(term: unknown, name: string, part: unknown): unknown {
 }
 
 /** Returns a copy in which one part, or occasionally several, is replaced by an invalid value. */
-function spoil(random: Random, term: unknown): unknown {
+function corrupt(random: Random, term: unknown): unknown {
   const parts = partsOf(term);
   if (parts.length === 0 || random.chance(0.1)) return random.pick(WRONG);
   const [name, part] = random.pick(parts);
-  const spoilt = withPart(term, name, spoil(random, part));
-  return random.chance(0.2) ? spoil(random, spoilt) : spoilt;
+  const corrupted = withPart(term, name, corrupt(random, part));
+  return random.chance(0.2) ? corrupt(random, corrupted) : corrupted;
 }
 
 type Field = readonly [name: string, value: unknown];
@@ -162,19 +162,19 @@ function nested(levels: number): unknown {
 }
 
 /** Returns all copies in which one part is replaced by an invalid value, or an object has an additional field. */
-export function allSpoilt(term: unknown, added: readonly Field[] = [], left: number = DEPTH_MAX): unknown[] {
+export function allCorruptions(term: unknown, added: readonly Field[] = [], left: number = DEPTH_MAX): unknown[] {
   const parts = partsOf(term);
   const more = parts.length === 0 || Array.isArray(term) ? [] : [['more', nested(left - 1)] as const, ...added];
   return [
     ...WRONG,
     nested(left),
     ...more.map(([name, value]) => withPart(term, name, value)),
-    ...parts.flatMap(([name, part]) => allSpoilt(part, added, left - 1).map((one) => withPart(term, name, one))),
+    ...parts.flatMap(([name, part]) => allCorruptions(part, added, left - 1).map((one) => withPart(term, name, one))),
   ];
 }
 
 /** Returns the decoded term, or undefined if the bytes are not a term. */
-function readOrNull(bytes: Uint8Array): unknown {
+function tryDecode(bytes: Uint8Array): unknown {
   try {
     const reader = new TermReader(bytes, 0, bytes.length, { atoms: new AtomBudget(ATOMS_MAX) });
     return reader.term() ?? null;
@@ -204,7 +204,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     historyCut: ZERO,
   };
   const bound = { ...cell, bind: { pid: peer, node: PEER, key: { key: key.value, created: b }, until: 2e12, life: b } };
-  const seal = sealOf(config.cluster, BUCKET, acceptor.me);
+  const seal = recipientIdOf(config.cluster, BUCKET, acceptor.me);
   const about = { epoch: b.epoch, key: key.value, ballot: b };
   const requests: RegisterRequest[] = [
     { kind: 'prepare', ...about, fast: null },
@@ -212,19 +212,19 @@ function samplesFor({ node }: Quorate): unknown[] {
     { kind: 'accept', ...about, cell: bound, next: { ...b, round: b.round + 1 } },
     { kind: 'read', ...about },
     { kind: 'chosen', ...about, fast: true },
-    { kind: 'purge', ...about, floor: { ...b, round: b.round + 1, proposer: 0 } },
+    { kind: 'purge', ...about, lowWater: { ...b, round: b.round + 1, proposer: 0 } },
   ];
   const answer = { from: 0, epoch: b.epoch, ballot: b, clock: b.round };
   const replies: RegisterReply[] = [
     { kind: 'taken', ...answer },
-    { kind: 'nack', ...answer, promised: b, floor: ZERO },
+    { kind: 'nack', ...answer, promised: b, lowWater: ZERO },
     { kind: 'oldEpoch', ...answer, config },
   ];
   const batches = [
     ...requests.map((one) =>
       requestTerm(
         peer,
-        { seal, ticket: 1 },
+        { recipientId: seal, nonce: 1 },
         b.epoch,
         b.proposer,
         fieldsOf((writer) => pushRequest(writer, one)),

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { AtomBudget } from '../../runtime/codec/atom-budget.ts';
-import { readForeign } from '../../runtime/codec/control.ts';
+import { readRemoteSignal } from '../../runtime/codec/control.ts';
 import { FrameParser } from '../../runtime/codec/frame.ts';
 import { TermReader } from '../../runtime/codec/term-reader.ts';
 import { TermWriter } from '../../runtime/codec/term-writer.ts';
@@ -52,7 +52,7 @@ const NOTHING = new Uint8Array();
 const ATOMS_MAX = 5_000;
 const BYTES_MAX = 1_000_000;
 /** The frames target replaces its node after this many inputs. */
-const NODE_LIFE = 2_000;
+const INPUTS_PER_NODE = 2_000;
 
 /** Returns false if `run` throws a `WireError` with an offset inside the input. Any other error is a failure. */
 function acceptsOrRefuses(length: number, run: () => void): boolean {
@@ -104,26 +104,26 @@ function startFuzzedNode(): FuzzedNode {
   const inbox = new Inbox({ node: nameAtom(PEER), fragments: true, bytesMax: BYTES_MAX, atoms }, (pending, payload) => {
     const options = { atoms, pid: scheduler.canonical.bind(scheduler) };
     const reader = new TermReader(payload ?? NOTHING, 0, undefined, options);
-    dispatchForeign(scheduler, readForeign(pending, reader), nameAtom(PEER));
+    dispatchForeign(scheduler, readRemoteSignal(pending, reader), nameAtom(PEER));
   });
   return { scheduler, inbox };
 }
 
 function createFrames(): Target {
   let node: FuzzedNode | null = null;
-  let life = 0;
+  let inputsLeft = 0;
   return {
     name: 'frames into a node',
     weight: 5,
     make: (random, { frames }) =>
       random.chance(0.02) ? random.pick(frames) : mutate(random, random.pick(frames), frames),
     run(input) {
-      if (node === null || life === 0) {
+      if (node === null || inputsLeft === 0) {
         node?.scheduler.stop('replaced by a new node');
         node = startFuzzedNode();
-        life = NODE_LIFE;
+        inputsLeft = INPUTS_PER_NODE;
       }
-      life -= 1;
+      inputsLeft -= 1;
       const { inbox } = node;
       return acceptsOrRefuses(BYTES_MAX + input.length, () => inbox.take(input));
     },

@@ -26,7 +26,7 @@ class Counter extends GenServer<number, Call<unknown, number>, never, never, num
 }
 
 const ended: string[] = [];
-const toldSoFar = (): string => `more exits (so far: ${ended.join()}) or fewer processes`;
+const describeWait = (): string => `more exits (so far: ${ended.join()}) or fewer processes`;
 
 /** The Erlang script. Its child specs call only OTP's own `gen_server:call`. */
 const RUN = `
@@ -93,13 +93,13 @@ test('an OTP supervisor starts, restarts and terminates quorate servers, which a
   t.after(() => node.stop());
   const own = node.scheduler.processCount;
   /** True if only the node's own processes and the starter remain. The process that started it exits a moment later. */
-  const atRest = (): boolean => node.scheduler.processCount === own + 1;
+  const isIdle = (): boolean => node.scheduler.processCount === own + 1;
   await ChildStarter.start({ counter: Counter }, { name: 'starter' });
-  await until(atRest, toldSoFar);
+  await until(isIdle, describeWait);
   const erlang = startErlang(t, { name: 'ec@127.0.0.1', cookie, epmdPort, run: HOST + RUN });
   await erlang.printed(/done/);
   for (const line of EXPECTED) await erlang.printed(line);
-  await until(() => ended.includes('shutdown') && ended.includes('died'), toldSoFar);
+  await until(() => ended.includes('shutdown') && ended.includes('died'), describeWait);
   erlang.kill('SIGKILL');
-  await until(() => ended.includes('noconnection') && atRest(), toldSoFar);
+  await until(() => ended.includes('noconnection') && isIdle(), describeWait);
 });

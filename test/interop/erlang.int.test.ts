@@ -7,7 +7,7 @@ import { hasErlang, startErlang } from '../kit/programs.ts';
 import { SYSTEM_THREADS } from '../kit/soak.ts';
 
 const cookie = 'interop-test';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 const ERLANG = 'e@127.0.0.1';
 
 /** An Erlang process that serves `{Pid, Request}`, and forwards any other message to the test as `{saw, Message}`. */
@@ -39,66 +39,66 @@ for (const threads of SYSTEM_THREADS) {
     await node.run(async (self) => {
       const ask = async (request: unknown): Promise<unknown> => {
         self.send(service, tuple(self.pid, request));
-        return self.receive(PATIENCE);
+        return self.receive(TIMEOUT);
       };
       self.send(service, tuple(atom('forward_to'), self.pid));
 
       assert.deepEqual(await ask(tuple(atom('ping'), node.nodeAtom)), tuple(atom('ping'), atom('pong')));
 
       const ours = self.spawn(async (other) => other.exit(await other.receive()), { name: 'ours' });
-      const nameThere = tuple(atom('ours'), node.nodeAtom);
+      const qualifiedName = tuple(atom('ours'), node.nodeAtom);
       assert.equal(await ask(tuple(atom('monitor'), ours)), atom('monitoring'));
-      assert.equal(await ask(tuple(atom('monitor'), nameThere)), atom('monitoring'));
+      assert.equal(await ask(tuple(atom('monitor'), qualifiedName)), atom('monitoring'));
       assert.equal(await ask(tuple(atom('link'), ours)), atom('linked'));
       self.send('ours', tuple(atom('why'), 1));
-      await sawAll(self, ours, nameThere);
+      await assertErlangSawExit(self, ours, qualifiedName);
 
       assert.equal(await ask(tuple(atom('monitor'), tuple(atom('nobody'), node.nodeAtom))), atom('monitoring'));
-      const noproc = (await self.receive(PATIENCE)) as readonly (readonly unknown[])[];
+      const noproc = (await self.receive(TIMEOUT)) as readonly (readonly unknown[])[];
       assert.equal(noproc[1]?.[4], Exit.noproc);
 
-      await oursSeesTheirs(self, service);
+      await assertSeesErlangExit(self, service);
       const mixed = { text: 'grüß', n: [1, -1, 2n ** 80n, 1.5], nested: tuple(atom('a'), new Map([[1, 'x']])) };
       assert.deepEqual(await ask(tuple(atom('echo'), mixed)), tuple(atom('echo'), mixed));
 
       const lost = self.monitor(service);
       self.monitorNode(ERLANG, true);
       erlang.kill('SIGKILL');
-      assert.equal((await self.receive(isDown(lost), PATIENCE)).reason, Exit.noconnection);
-      assert.deepEqual(await self.receive(PATIENCE), tuple(atom('nodedown'), atom(ERLANG)));
+      assert.equal((await self.receive(isDown(lost), TIMEOUT)).reason, Exit.noconnection);
+      assert.deepEqual(await self.receive(TIMEOUT), tuple(atom('nodedown'), atom(ERLANG)));
     });
   });
 }
 
 /** Asserts that the Erlang process received two DOWN messages and one EXIT message when `ours` exited. */
-async function sawAll(self: Self, ours: Pid, nameThere: unknown): Promise<void> {
+async function assertErlangSawExit(self: Self, ours: Pid, qualifiedName: unknown): Promise<void> {
   const reason = tuple(atom('why'), 1);
   const seen: unknown[][] = [];
   for (let i = 0; i < 3; i++) {
-    const message = (await self.receive((m) => isTagged(m, atom('saw'), 2), PATIENCE)) as readonly unknown[];
+    const message = (await self.receive((m) => isTagged(m, atom('saw'), 2), TIMEOUT)) as readonly unknown[];
     seen.push([...(message[1] as unknown[])]);
   }
   const downs = seen.filter(([tag]) => tag === atom('DOWN'));
   assert.equal(downs.length, 2);
   for (const down of downs) assert.deepEqual(down[4], reason);
   assert.ok(downs.some((down) => ours.equals(down[3])));
-  assert.ok(downs.some((down) => !(down[3] instanceof Pid) && assert.deepEqual(down[3], nameThere) === undefined));
+  assert.ok(downs.some((down) => !(down[3] instanceof Pid) && assert.deepEqual(down[3], qualifiedName) === undefined));
   const exit = seen.find(([tag]) => tag === atom('EXIT'));
   assert.ok(ours.equals(exit?.[1]));
   assert.deepEqual(exit?.[2], reason);
 }
 
-async function oursSeesTheirs(self: Self, service: ReturnType<typeof tuple>): Promise<void> {
+async function assertSeesErlangExit(self: Self, service: ReturnType<typeof tuple>): Promise<void> {
   self.send(service as never, tuple(self.pid, atom('spawn_waiter')));
-  const theirs = ((await self.receive(PATIENCE)) as readonly unknown[])[1] as Pid;
+  const theirs = ((await self.receive(TIMEOUT)) as readonly unknown[])[1] as Pid;
   self.trapExit(true);
   self.link(theirs);
   const ref = self.monitor(theirs);
   self.send(theirs, tuple(atom('exit'), ['bye', 2]));
-  assert.deepEqual((await self.receive(isDown(ref), PATIENCE)).reason, ['bye', 2]);
-  assert.deepEqual((await self.receive(isExit(theirs), PATIENCE)).reason, ['bye', 2]);
+  assert.deepEqual((await self.receive(isDown(ref), TIMEOUT)).reason, ['bye', 2]);
+  assert.deepEqual((await self.receive(isExit(theirs), TIMEOUT)).reason, ['bye', 2]);
   const again = self.monitor(theirs);
-  assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+  assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
 }
 
 test('an Erlang node with a different cookie is rejected in both directions', async (t) => {

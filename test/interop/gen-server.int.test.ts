@@ -80,8 +80,8 @@ for (const threads of SYSTEM_THREADS) {
       await erlang.printed(/from afar/);
       const { state } = await getStatus(tuple(atom('kernel_sup'), atom(ERLANG)));
       assert.equal((state as unknown[])[0], atom('state'));
-      const nobody = await GenServer.call(tuple(atom('nobody'), atom(ERLANG)), 1).catch((e: CallError) => e);
-      assert.equal((nobody as CallError).code, 'noproc');
+      const missing = await GenServer.call(tuple(atom('nobody'), atom(ERLANG)), 1).catch((e: CallError) => e);
+      assert.equal((missing as CallError).code, 'noproc');
       const lost = GenServer.call(rex, tuple(atom('call'), atom('timer'), atom('sleep'), [60_000], self.pid), {
         timeoutMs: 30_000,
       }).catch((e: CallError) => e);

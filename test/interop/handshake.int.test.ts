@@ -32,7 +32,7 @@ const DIGEST = 1n << 26n;
 const responder = await startResponder(WHOLE_FILE);
 const port = await portOf(responder);
 
-async function answers(t: TestContext, name = 'witness@127.0.0.1'): Promise<void> {
+async function assertResponds(t: TestContext, name = 'witness@127.0.0.1'): Promise<void> {
   assert.equal(await (await RawNode.connect(t, port, name)).ask(atom('ping')), atom('pong'));
 }
 
@@ -68,17 +68,17 @@ test('the eleven mandatory flags or their digest suffice, and a peer that lacks 
 });
 
 test('a wrong digest, an invalid name or garbage closes the connection without a reply', async (t) => {
-  const thief = new Attacker(t, 'thief@h', port, (peer) => peer.name('thief@h'));
-  await challenged(thief);
-  thief.peer.reply('another cookie');
-  await thief.untilClosed('a wrong digest');
-  assert.ok(!thief.peer.received.some((body) => body[0] === 0x61), 'an unauthenticated peer gets no digest');
+  const impostor = new Attacker(t, 'thief@h', port, (peer) => peer.name('thief@h'));
+  await challenged(impostor);
+  impostor.peer.reply('another cookie');
+  await impostor.untilClosed('a wrong digest');
+  assert.ok(!impostor.peer.received.some((body) => body[0] === 0x61), 'an unauthenticated peer gets no digest');
   for (const name of ['noat', '@x', 'a@', 'a@b@c', '', OURS]) {
     const attacker = new Attacker(t, name, port, (peer) => peer.name(name));
     await attacker.untilClosed(`the name ${name}`);
     assert.ok(!attacker.peer.received.some((body) => body[0] === 0x4e), name);
   }
-  const pokes = [
+  const garbageInputs = [
     '474554202f20485454502f312e310d0a',
     '0000',
     'ffff',
@@ -86,13 +86,13 @@ test('a wrong digest, an invalid name or garbage closes the connection without a
     '001a4e00000000',
     '0005780000000000',
   ];
-  for (const poke of pokes) {
+  for (const garbage of garbageInputs) {
     const attacker = new Attacker(t, 'garbage', port, (peer) =>
-      peer.write(Buffer.from(`${poke}${'00'.repeat(600)}`, 'hex')),
+      peer.write(Buffer.from(`${garbage}${'00'.repeat(600)}`, 'hex')),
     );
-    await attacker.untilClosed(poke);
+    await attacker.untilClosed(garbage);
   }
-  await answers(t);
+  await assertResponds(t);
 });
 
 test('a handshake that stalls at any step is closed after seven seconds, while other nodes can connect', async (t) => {
@@ -104,7 +104,7 @@ test('a handshake that stalls at any step is closed after seven seconds, while o
   await until(() => again.peer.lastStatus === 'alive', 'the status alive');
   const from = performance.now();
   for (let i = 0; i < 5; i++) {
-    await answers(t, `witness${i}@h`);
+    await assertResponds(t, `witness${i}@h`);
     await new Promise((resolve) => setTimeout(resolve, 1_000));
   }
   assert.deepEqual(
@@ -120,17 +120,17 @@ test('a handshake that stalls at any step is closed after seven seconds, while o
 test('a second connection with the same name replaces the first only after it has proved the cookie', async (t) => {
   const first = await RawNode.connect(t, port, 'twice@h');
   const agent = await first.ask(atom('spawn_child'));
-  const thief = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
-  await until(() => thief.peer.lastStatus === 'alive', 'the status alive');
-  thief.peer.status('true');
-  await challenged(thief);
-  thief.peer.reply('another cookie');
-  await thief.untilClosed('a wrong digest');
+  const impostor = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
+  await until(() => impostor.peer.lastStatus === 'alive', 'the status alive');
+  impostor.peer.status('true');
+  await challenged(impostor);
+  impostor.peer.reply('another cookie');
+  await impostor.untilClosed('a wrong digest');
   assert.equal(await first.ask(atom('ping'), agent as never), atom('pong'));
-  const modest = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
-  await until(() => modest.peer.lastStatus === 'alive', 'the status alive');
-  modest.peer.status('false');
-  await modest.untilClosed('it answered false');
+  const declining = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
+  await until(() => declining.peer.lastStatus === 'alive', 'the status alive');
+  declining.peer.status('false');
+  await declining.untilClosed('it answered false');
   assert.equal(first.closed, false);
   const second = new Attacker(t, 'twice@h', port, (peer) => peer.name('twice@h'));
   await until(() => second.peer.lastStatus === 'alive', 'the status alive');

@@ -18,7 +18,7 @@ import { unlessSoak } from '../kit/soak.ts';
 
 const MB = 1_000_000;
 const CONFORMANCE = tuple(atom('conformance'), atom(OURS));
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 /** The tests read memory usage from /proc. */
 const options = { skip: process.platform === 'linux' ? false : 'reads /proc' };
 const soak = { skip: unlessSoak || options.skip };
@@ -46,7 +46,7 @@ async function start(t: TestContext, more: readonly string[] = []): Promise<Worl
 async function ask(self: Self, op: unknown, to: Parameters<Self['send']>[0] = CONFORMANCE): Promise<unknown> {
   const ref = self.makeRef();
   self.send(to, tuple(self.pid, ref, op));
-  const answer = await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), PATIENCE);
+  const answer = await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), TIMEOUT);
   return (answer as unknown as readonly unknown[])[1];
 }
 
@@ -202,13 +202,13 @@ test('floods of atoms and monitors use bounded memory and do not affect other pe
 test('a peer that does not read blocks only the processes that send to it', options, async (t) => {
   const world = await start(t);
   const before = residentBytes(world.pid);
-  const deaf = await RawNode.connect(t, world.port, 'deaf@h');
-  const agent = (await deaf.ask(atom('spawn_child'))) as never;
-  deaf.attacker.socket.pause();
+  const stalled = await RawNode.connect(t, world.port, 'deaf@h');
+  const agent = (await stalled.ask(atom('spawn_child'))) as never;
+  stalled.attacker.socket.pause();
   // The message is small enough to fit in one fragment.
   const text = 'x'.repeat(60_000);
   for (let i = 0; i < 600; i++)
-    deaf.send([22, deaf.pid(), agent], tuple(deaf.pid(), deaf.ref(), tuple(atom('echo'), text)));
+    stalled.send([22, stalled.pid(), agent], tuple(stalled.pid(), stalled.ref(), tuple(atom('echo'), text)));
   for (let i = 0; i < 20; i++) {
     await assertUnharmed(world);
     await delay(20);
@@ -216,8 +216,8 @@ test('a peer that does not read blocks only the processes that send to it', opti
   const grown = residentBytes(world.pid) - before;
   t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
   assert.ok(grown < 250 * MB, `memory grew by ${grown / MB} MB`);
-  deaf.attacker.socket.resume();
-  assert.equal(await deaf.ask(atom('ping')), atom('pong'));
+  stalled.attacker.socket.resume();
+  assert.equal(await stalled.ask(atom('ping')), atom('pong'));
 });
 
 /** Runs one round of a typical workload. If `isClean` is false, the responder retains the messages, as a control. */
@@ -230,7 +230,7 @@ async function work(world: World, t: TestContext, round: number, isClean = true)
       const ref = self.monitor(agent);
       self.send(agent, tuple(atom(`atom_${round}_${agents.indexOf(agent)}`), 'logged'));
       self.send(agent, tuple(self.pid, self.makeRef(), tuple(atom('exit'), atom('done'))));
-      await self.receive(isDown(ref), PATIENCE);
+      await self.receive(isDown(ref), TIMEOUT);
     }
     for (let i = 0; i < 10; i++) await ask(self, tuple(atom('echo'), new Uint8Array(MB).fill(i)));
     for (let i = 0; i < 20; i++) self.send(CONFORMANCE, new Uint8Array(3 * MB).fill(i));

@@ -11,7 +11,7 @@ import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 
 const cookie = 'pg-interop';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 const RUN = `
   {ok, _} = pg:start_link(),
@@ -28,7 +28,7 @@ const RUN = `
   receive {Ref, leave, ours, _} -> io:format("node gone: ~w ~w~n", [pg:get_members(ours), pg:which_groups()]) end.`;
 
 async function change(self: Self): Promise<readonly [string, string, number]> {
-  const [, what, group, pids] = (await self.receive(PATIENCE)) as readonly unknown[];
+  const [, what, group, pids] = (await self.receive(TIMEOUT)) as readonly unknown[];
   return [String(what), String(group), (pids as unknown[]).length];
 }
 

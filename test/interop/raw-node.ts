@@ -17,10 +17,10 @@ import { COOKIE, OURS, type Responder } from './responder-kit.ts';
 
 export const CREATION = 99;
 const FRAGMENTS = flagBit('FRAGMENTS');
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** The decoded contents of one frame. */
-export interface Came {
+export interface ReceivedFrame {
   /** The control tuple. */
   readonly control: readonly unknown[];
   readonly payload: unknown;
@@ -81,7 +81,7 @@ export class RawNode {
     if (!isChallenged()) peer.status('true');
     await until(isChallenged, `the challenge for ${name}`);
     peer.reply(COOKIE);
-    return new RawNode(name, attacker, (flags & FRAGMENTS) !== 0n).#proved();
+    return new RawNode(name, attacker, (flags & FRAGMENTS) !== 0n).#finishHandshake();
   }
 
   get closed(): boolean {
@@ -104,41 +104,41 @@ export class RawNode {
   }
 
   /** Waits for the next frame that is not a tick. */
-  async next(): Promise<Came> {
+  async next(): Promise<ReceivedFrame> {
     const { received } = this.attacker.peer;
     const find = (): boolean => {
       while (received[this.#taken]?.length === 0) this.#taken += 1;
       return received[this.#taken] !== undefined;
     };
-    await until(() => find() || this.closed, `a frame for ${this.name}`, PATIENCE_MS);
+    await until(() => find() || this.closed, `a frame for ${this.name}`, TIMEOUT_MS);
     if (!find()) throw new Error(`the connection of ${this.name} was closed`);
     this.#taken += 1;
     return parse(received[this.#taken - 1] as Uint8Array);
   }
 
   /** Calls the agent `to`, or by default `conformance`. Frames that precede the reply are appended to `before`. */
-  async ask(op: unknown, to?: Pid, before: Came[] = []): Promise<unknown> {
+  async ask(op: unknown, to?: Pid, before: ReceivedFrame[] = []): Promise<unknown> {
     const ref = this.ref();
     const control = to === undefined ? [6, this.pid(), atom(''), atom('conformance')] : [22, this.pid(), to];
     this.send(control, tuple(this.pid(), ref, op));
     for (;;) {
-      const came = await this.next();
-      const { payload } = came;
+      const frame = await this.next();
+      const { payload } = frame;
       if (Array.isArray(payload) && ref.equals((payload as readonly unknown[])[0])) return (payload as unknown[])[1];
-      before.push(came);
+      before.push(frame);
     }
   }
 
-  async #proved(): Promise<this> {
+  async #finishHandshake(): Promise<this> {
     const { received } = this.attacker.peer;
-    const isThrough = (): boolean => this.closed || received.some((body) => body[0] === 0x61);
-    await until(isThrough, 'the digest of the responder');
+    const isFinished = (): boolean => this.closed || received.some((body) => body[0] === 0x61);
+    await until(isFinished, 'the digest of the responder');
     this.#taken = received.findIndex((body) => body[0] === 0x61) + 1;
     return this;
   }
 }
 
-function parse(body: Uint8Array): Came {
+function parse(body: Uint8Array): ReceivedFrame {
   const hasHeader = body[0] === 131 && body[1] === 68;
   const reader = new TermReader(body, hasHeader ? 3 : 2);
   const control = reader.term() as readonly unknown[];

@@ -40,13 +40,13 @@ let compiled: string | undefined;
 /** Compiles contract.erl once, into a temporary directory that is removed on exit. */
 function compile(): string {
   if (compiled !== undefined) return compiled;
-  const folder = mkdtempSync(join(tmpdir(), 'contract-'));
-  process.on('exit', () => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'contract-'));
+  process.on('exit', () => rmSync(directory, { recursive: true }));
   const source = fileURLToPath(new URL('../../../test/interop/contract.erl', import.meta.url));
-  const { status, stdout, stderr } = spawnSync('erlc', ['-o', folder, source], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync('erlc', ['-o', directory, source], { encoding: 'utf8' });
   if (status !== 0) throw new Error(`erlc: ${stdout}${stderr}`);
-  compiled = folder;
-  return folder;
+  compiled = directory;
+  return directory;
 }
 
 /** Runs groups of the contract against the responder, and resolves to the output of the Erlang node. */

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { atom, Exit, Pid, tuple } from '../../runtime/index.ts';
 import { WHOLE_FILE } from '../kit/programs.ts';
-import { frameOf, portOf, RawNode, type Came } from './raw-node.ts';
+import { frameOf, portOf, RawNode, type ReceivedFrame } from './raw-node.ts';
 import { startResponder } from './responder-kit.ts';
 
 const NO_COOKIE = atom('');
@@ -24,7 +24,7 @@ async function start(t: TestContext): Promise<World> {
   return { raw, agent: (await raw.ask(atom('spawn_child'))) as Pid };
 }
 
-async function another(raw: RawNode): Promise<Pid> {
+async function spawnAgent(raw: RawNode): Promise<Pid> {
   return (await raw.ask(atom('spawn_child'))) as Pid;
 }
 
@@ -34,24 +34,24 @@ function end(raw: RawNode, agent: Pid, reason: unknown): void {
 }
 
 /** Sends a ping and returns the frames that precede its reply. They include the effects of all earlier requests. */
-async function untilQuiet(raw: RawNode): Promise<readonly Came[]> {
-  const before: Came[] = [];
+async function untilQuiet(raw: RawNode): Promise<readonly ReceivedFrame[]> {
+  const before: ReceivedFrame[] = [];
   await raw.ask(atom('ping'), undefined, before);
   return before;
 }
 
-function assertCame({ control, payload }: Came, expected: readonly unknown[], reason?: unknown): void {
+function assertFrame({ control, payload }: ReceivedFrame, expected: readonly unknown[], reason?: unknown): void {
   assert.deepEqual(control.map(String), expected.map(String));
   assert.deepEqual(payload, reason);
 }
 
 /** Returns the pid of an agent whose exit has been fully processed. */
 async function deadAgent(raw: RawNode): Promise<Pid> {
-  const dead = await another(raw);
+  const dead = await spawnAgent(raw);
   const ref = raw.ref();
   raw.send([19, raw.pid(), dead, ref]);
   end(raw, dead, Exit.normal);
-  assertCame(await raw.next(), [28, dead, raw.pid(), ref], Exit.normal);
+  assertFrame(await raw.next(), [28, dead, raw.pid(), ref], Exit.normal);
   return dead;
 }
 
@@ -62,7 +62,7 @@ test('a monitor of a nonexistent process gets a DOWN with noproc that repeats th
   for (const target of [dead, old, atom('nobody_has_this_name')]) {
     const ref = raw.ref();
     raw.send([19, raw.pid(), target, ref]);
-    assertCame(await raw.next(), [28, target, raw.pid(), ref], Exit.noproc);
+    assertFrame(await raw.next(), [28, target, raw.pid(), ref], Exit.noproc);
   }
 });
 
@@ -73,7 +73,7 @@ test('a DOWN carries the reason as its payload, and no DOWN follows a demonitor'
   raw.send([19, raw.pid(2), agent, second]);
   raw.send([20, raw.pid(), agent, first]);
   end(raw, agent, tuple(BOOM, 1));
-  assertCame(await raw.next(), [28, agent, raw.pid(2), second], tuple(BOOM, 1));
+  assertFrame(await raw.next(), [28, agent, raw.pid(2), second], tuple(BOOM, 1));
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
@@ -81,23 +81,23 @@ test('a link to a dead process gets an EXIT with noproc, and a linked process se
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
   raw.send([1, raw.pid(), dead]);
-  assertCame(await raw.next(), [24, dead, raw.pid()], Exit.noproc);
+  assertFrame(await raw.next(), [24, dead, raw.pid()], Exit.noproc);
   raw.send([1, raw.pid(), agent]);
   raw.send([1, raw.pid(), agent]);
   end(raw, agent, BOOM);
-  assertCame(await raw.next(), [24, agent, raw.pid()], BOOM);
+  assertFrame(await raw.next(), [24, agent, raw.pid()], BOOM);
   assert.deepEqual(await untilQuiet(raw), []);
 });
 
 test('an unlink with an id is acknowledged even for a dead or unlinked process, and a legacy unlink is not', async (t) => {
   const { raw, agent } = await start(t);
   const dead = await deadAgent(raw);
-  const nobody = new Pid(agent.nodeAtom, 12_345_678, 0, agent.creation);
+  const unknownPid = new Pid(agent.nodeAtom, 12_345_678, 0, agent.creation);
   let id = 2n ** 60n;
-  for (const target of [agent, dead, nobody]) {
+  for (const target of [agent, dead, unknownPid]) {
     id += 1n;
     raw.send([35, id, raw.pid(), target]);
-    assertCame(await raw.next(), [36, id, target, raw.pid()]);
+    assertFrame(await raw.next(), [36, id, target, raw.pid()]);
   }
   raw.send([1, raw.pid(), agent]);
   raw.send([4, raw.pid(), agent]);
@@ -108,13 +108,13 @@ test('an unlink with an id is acknowledged even for a dead or unlinked process, 
 test('the responder ignores an incoming link while its own unlink is unacknowledged', async (t) => {
   const { raw, agent } = await start(t);
   const own = raw.pid(5);
-  const linked: Came[] = [];
+  const linked: ReceivedFrame[] = [];
   await raw.ask(tuple(atom('link'), own), agent, linked);
   // The link signal can arrive before or after the reply.
-  assertCame([...linked, ...(await untilQuiet(raw))][0] as Came, [1, agent, own]);
-  const before: Came[] = [];
+  assertFrame([...linked, ...(await untilQuiet(raw))][0] as ReceivedFrame, [1, agent, own]);
+  const before: ReceivedFrame[] = [];
   await raw.ask(tuple(atom('unlink'), own), agent, before);
-  const unlink = before.concat(await untilQuiet(raw)).find(({ control }) => control[0] === 35) as Came;
+  const unlink = before.concat(await untilQuiet(raw)).find(({ control }) => control[0] === 35) as ReceivedFrame;
   assert.deepEqual([unlink.control[2], unlink.control[3]].map(String), [agent, own].map(String));
   // This link crosses the responder's unlink on the wire, so it must not create a link.
   raw.send([1, own, agent]);
@@ -137,13 +137,13 @@ test('kill, normal and trapped exit signals behave as in Erlang, and legacy and 
     log.map(String),
     exits.map((reason) => String(tuple(atom('EXIT'), raw.pid(), reason))),
   );
-  const plain = await another(raw);
+  const plain = await spawnAgent(raw);
   raw.send([26, raw.pid(), plain], Exit.normal);
   assert.equal(await raw.ask(atom('ping'), plain), atom('pong'));
   const ref = raw.ref();
   raw.send([19, raw.pid(), agent, ref]);
   raw.send([26, raw.pid(), agent], Exit.kill);
-  assertCame(await raw.next(), [28, agent, raw.pid(), ref], Exit.killed);
+  assertFrame(await raw.next(), [28, agent, raw.pid(), ref], Exit.killed);
 });
 
 test('messages arrive in order in every form of send, and messages to nonexistent receivers are dropped', async (t) => {
@@ -189,13 +189,13 @@ test('a spawn request gets either an error or a pid that is linked and monitored
     return ref;
   };
   const refused = request('no_module', 'no_function', []);
-  assertCame(await raw.next(), [31, refused, raw.pid(), 0, atom('notsup')]);
+  assertFrame(await raw.next(), [31, refused, raw.pid(), 0, atom('notsup')]);
   const ref = request('conformance', 'child', [atom('link'), atom('monitor')]);
   const { control } = await raw.next();
   const child = control[4] as Pid;
   assert.deepEqual([control[0], control[3], child instanceof Pid], [31, 3, true]);
   end(raw, child, BOOM);
-  const ends = [await raw.next(), await raw.next()].map((came) => came.control.map(String).join()).sort();
+  const ends = [await raw.next(), await raw.next()].map((frame) => frame.control.map(String).join()).sort();
   assert.deepEqual(
     ends,
     [

@@ -12,7 +12,7 @@ import { isSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { COOKIE, OURS, startResponder } from './responder-kit.ts';
 
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 const A = 'a@127.0.0.1';
 const B = 'b@127.0.0.1';
 
@@ -46,7 +46,7 @@ async function startWorld(t: TestContext, hidden: boolean): Promise<World> {
 async function call(self: Self, where: string, module: string, fn: string, args: unknown[] = []): Promise<unknown> {
   const ref = self.makeRef();
   self.send(tuple(atom('service'), atom(where)), tuple(self.pid, ref, atom(module), atom(fn), args));
-  const answer = await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), PATIENCE);
+  const answer = await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), TIMEOUT);
   return (answer as unknown[])[1];
 }
 
@@ -56,11 +56,11 @@ const connected = async (self: Self, where: string): Promise<string[]> =>
     .sort();
 
 /** Waits for a condition, and then checks that it holds for one second, long enough for a wrong disconnect to show. */
-async function settles(isSo: () => Promise<boolean>): Promise<void> {
-  await until(isSo);
+async function settles(condition: () => Promise<boolean>): Promise<void> {
+  await until(condition);
   for (const endsAt = Date.now() + 1000; Date.now() < endsAt;) {
     await new Promise((resolve) => setTimeout(resolve, 50));
-    assert.ok(await isSo(), `the condition stopped holding: ${isSo.toString()}`);
+    assert.ok(await condition(), `the condition stopped holding: ${condition.toString()}`);
   }
 }
 
@@ -75,7 +75,7 @@ for (const hidden of isSoak ? [true, false] : [true]) {
       const theirs = (await call(self, B, 'erlang', 'whereis', [atom('service')])) as Pid;
       const ref = self.monitor(theirs);
       programs[B]?.kill();
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
       await settles(async () => node.nodes().join() === A && (await connected(self, A)).join() === node.name);
     });
   });
@@ -130,16 +130,16 @@ test('a pid received through a third node is usable, and sending to it connects 
     await node.disconnect(B);
     const ref = self.makeRef();
     self.send(theirs, tuple(self.pid, ref, atom('erlang'), atom('node'), []));
-    const answer = (await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), PATIENCE)) as unknown[];
+    const answer = (await self.receive((m) => Array.isArray(m) && ref.equals(m[0]), TIMEOUT)) as unknown[];
     assert.equal(answer[1], atom(B));
     // The same holds for a local pid: B sends to a pid that it learned from A.
     const told = tuple(atom('told'), 1);
     await call(self, A, 'rpc', 'call', [atom(B), atom('erlang'), atom('send'), [self.pid, told]]);
-    assert.ok(isTagged(await self.receive((m) => isTagged(m, atom('told')), PATIENCE), atom('told')));
+    assert.ok(isTagged(await self.receive((m) => isTagged(m, atom('told')), TIMEOUT), atom('told')));
     programs[B]?.kill();
     await programs[B]?.ended();
     const gone = self.monitor(theirs);
-    assert.equal((await self.receive(isDown(gone), PATIENCE)).reason, Exit.noconnection);
+    assert.equal((await self.receive(isDown(gone), TIMEOUT)).reason, Exit.noconnection);
   });
 });
 
@@ -156,7 +156,7 @@ test('after an Erlang node restarts, its old pids are dead and its new pids work
     assert.notEqual(fresh.creation, old.creation);
     self.send(old, tuple(self.pid, self.makeRef(), atom('erlang'), atom('node'), []));
     const ref = self.monitor(old);
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noproc);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noproc);
     await assert.rejects(self.receive({ timeoutMs: 200 }), 'a message to the old pid got a reply');
   });
 });
@@ -164,8 +164,8 @@ test('after an Erlang node restarts, its old pids are dead and its new pids work
 test('Erlang sees noconnection when a quorate node is killed, and a new incarnation after it restarts', async (t) => {
   if (!hasErlang(t)) return;
   const epmdPort = await freePort();
-  const keeper = await LocalNode.start({ name: 'k@127.0.0.1', cookie: COOKIE, threads: 0, epmd: { port: epmdPort } });
-  t.after(() => keeper.stop());
+  const epmdNode = await LocalNode.start({ name: 'k@127.0.0.1', cookie: COOKIE, threads: 0, epmd: { port: epmdPort } });
+  t.after(() => epmdNode.stop());
   const first = await startResponder(t, { epmdPort });
   const run = `
     N = '${OURS}', process_flag(trap_exit, true),

@@ -18,13 +18,13 @@ const cookie = 'trust';
 const PARTS = new URL('./trust-parts.js', import.meta.url).href;
 
 /** Returns the URL of a module that creates `file` when it is loaded. The URL is short enough for an atom. */
-const trap = (folder: string, file: string): string =>
-  `data:text/javascript,import{writeFileSync as w}from'node:fs';w('${folder}/${file}','');export const f=()=>1`;
+const trap = (directory: string, file: string): string =>
+  `data:text/javascript,import{writeFileSync as w}from'node:fs';w('${directory}/${file}','');export const f=()=>1`;
 
 /** The Erlang script. Its forged calls claim to come from a process on the target node, which gets the replies. */
-const attack = (folder: string): string => `
+const attack = (directory: string): string => `
   Node = 'tn@127.0.0.1',
-  [Before, Behind] = string:split("${trap(folder, '|')}", "|"),
+  [Before, Behind] = string:split("${trap(directory, '|')}", "|"),
   Trap = fun(File) -> iolist_to_binary([Before, File, Behind]) end,
   Start = fun(File) -> #{<<"module">> => Trap(File), <<"exported">> => <<"f">>} end,
   Spec = fun(File) -> #{id => File, start => {binary_to_atom(Trap(File)), f, []}} end,
@@ -116,8 +116,11 @@ async function startTargets(self: Self): Promise<void> {
 }
 
 /** Loads modules from the local node, through requests that the remote node was refused. */
-async function loadOwn(self: Self, folder: string): Promise<void> {
-  const start = (file: string): { module: string; exported: string } => ({ module: trap(folder, file), exported: 'f' });
+async function loadOwn(self: Self, directory: string): Promise<void> {
+  const start = (file: string): { module: string; exported: string } => ({
+    module: trap(directory, file),
+    exported: 'f',
+  });
   const tree = (file: string): object => ({ children: [{ id: 1, start: start(file) }] });
   assert.equal(await Agent.get('agent4', start('own-agent'), { self }), 1);
   await Supervisor.startChild('sup', { id: 2, start: start('own-child') }, { self }).catch(() => undefined);
@@ -127,8 +130,8 @@ async function loadOwn(self: Self, folder: string): Promise<void> {
 
 test('no request, argument or name lets an Erlang node load a module that is not registered', async (t) => {
   if (!hasErlang(t)) return;
-  const folder = await mkdtemp('/tmp/tn-');
-  t.after(() => rm(folder, { recursive: true }));
+  const directory = await mkdtemp('/tmp/tn-');
+  t.after(() => rm(directory, { recursive: true }));
   const epmdPort = await freePort();
   const node = await LocalNode.start({
     name: 'tn@127.0.0.1',
@@ -146,10 +149,10 @@ test('no request, argument or name lets an Erlang node load a module that is not
     await self.receive(() => false);
   });
   await until(() => node.whereis('targets')?.equals(targets) === true, 'the target servers to start');
-  const erl = startErlang(t, { name: 'te@127.0.0.1', cookie, epmdPort, run: attack(folder) });
+  const erl = startErlang(t, { name: 'te@127.0.0.1', cookie, epmdPort, run: attack(directory) });
   await erl.printed(/^over: ok$/m, 300_000);
   assert.ok(erl.output().includes(ANSWERS.trim()), erl.output());
-  assert.deepEqual(await readdir(folder), []);
-  await node.run((self) => loadOwn(self, folder));
-  assert.deepEqual((await readdir(folder)).sort(), ['own-agent', 'own-child', 'own-many', 'own-many-there']);
+  assert.deepEqual(await readdir(directory), []);
+  await node.run((self) => loadOwn(self, directory));
+  assert.deepEqual((await readdir(directory)).sort(), ['own-agent', 'own-child', 'own-many', 'own-many-there']);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 
 /** Asserts that the result has the expected fields. Other fields are ignored, unless `ok` differs. */
-export function assertAnswer(actual: unknown, expected: object, message?: string): void {
+export function assertResult(actual: unknown, expected: object, message?: string): void {
   const given = actual as Readonly<Record<string, unknown>>;
   const isSame = given['ok'] === (expected as Readonly<Record<string, unknown>>)['ok'];
   const compared = isSame ? Object.fromEntries(Object.keys(expected).map((name) => [name, given[name]])) : given;

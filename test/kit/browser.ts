@@ -22,11 +22,11 @@ const ARGS = [
 function findChromium(): string | undefined {
   const given = process.env['QUORATE_CHROMIUM'];
   if (given !== undefined && given !== '') return given;
-  const folders = (process.env['PATH'] ?? '').split(delimiter);
-  return folders.flatMap((folder) => NAMES.map((name) => join(folder, name))).find(isProgram);
+  const directories = (process.env['PATH'] ?? '').split(delimiter);
+  return directories.flatMap((directory) => NAMES.map((name) => join(directory, name))).find(isExecutable);
 }
 
-function isProgram(path: string): boolean {
+function isExecutable(path: string): boolean {
   try {
     accessSync(path, constants.X_OK);
     return true;
@@ -45,8 +45,8 @@ export function skipWithoutChromium(): string | false {
 export async function startBrowser(test: TestContext, options: BrowserContextOptions = {}): Promise<BrowserContext> {
   const executablePath = findChromium();
   if (executablePath === undefined) throw new Error('there is no `chromium` on the path');
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-browser-'));
-  const context = await chromium.launchPersistentContext(folder, {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-browser-'));
+  const context = await chromium.launchPersistentContext(directory, {
     executablePath,
     headless: true,
     args: ARGS,
@@ -55,7 +55,7 @@ export async function startBrowser(test: TestContext, options: BrowserContextOpt
   });
   test.after(async () => {
     await context.close();
-    rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   });
   context.setDefaultTimeout(60_000);
   return context;

@@ -12,15 +12,15 @@ import type { TlsOptions } from '../../runtime/index.ts';
 type Pems = TlsOptions & Readonly<Record<'cert' | 'key' | 'ca', string>>;
 
 export interface Certificates {
-  readonly folder: string;
+  readonly directory: string;
   /** A valid certificate for this host, as PEM text. */
   readonly node: Pems;
   /** The same certificate, as file paths. */
   readonly nodePaths: Pems;
   /** A certificate that the CA signed for a different host. */
-  readonly elsewhere: Pems;
+  readonly wrongHost: Pems;
   /** Options that trust the CA but present a certificate signed by another CA. */
-  readonly stranger: Pems;
+  readonly untrusted: Pems;
 }
 
 /** The `skip` option of a test that needs `openssl`. */
@@ -30,58 +30,58 @@ export function skipWithoutOpenssl(): string | false {
 }
 
 export function makeCertificates(t: TestContext): Certificates {
-  const folder = mkdtempSync(join(tmpdir(), 'certificates-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  makeAuthority(folder, 'authority');
-  makeAuthority(folder, 'stranger-authority');
-  makeCertificate(folder, 'node', 'authority', 'DNS:localhost,IP:127.0.0.1');
-  makeCertificate(folder, 'elsewhere', 'authority', 'DNS:elsewhere.example');
-  makeCertificate(folder, 'stranger', 'stranger-authority', 'DNS:localhost,IP:127.0.0.1');
+  const directory = mkdtempSync(join(tmpdir(), 'certificates-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  makeCa(directory, 'authority');
+  makeCa(directory, 'stranger-authority');
+  makeCertificate(directory, 'node', 'authority', 'DNS:localhost,IP:127.0.0.1');
+  makeCertificate(directory, 'elsewhere', 'authority', 'DNS:elsewhere.example');
+  makeCertificate(directory, 'stranger', 'stranger-authority', 'DNS:localhost,IP:127.0.0.1');
   const pathsOf = (name: string): Pems => ({
-    cert: join(folder, `${name}.pem`),
-    key: join(folder, `${name}.key`),
-    ca: join(folder, 'authority.pem'),
+    cert: join(directory, `${name}.pem`),
+    key: join(directory, `${name}.key`),
+    ca: join(directory, 'authority.pem'),
   });
   const textOf = (name: string): Pems => {
     const { cert, key, ca } = pathsOf(name);
     return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8'), ca: readFileSync(ca, 'utf8') };
   };
   return {
-    folder,
+    directory,
     node: textOf('node'),
     nodePaths: pathsOf('node'),
-    elsewhere: textOf('elsewhere'),
-    stranger: textOf('stranger'),
+    wrongHost: textOf('elsewhere'),
+    untrusted: textOf('stranger'),
   };
 }
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
 
-function makeAuthority(folder: string, name: string): void {
+function makeCa(directory: string, name: string): void {
   const files = ['-keyout', `${name}.key`, '-out', `${name}.pem`];
-  openssl(folder, ['req', '-x509', ...NEW_KEY, ...files, '-days', '3650', '-subj', `/CN=${name}`]);
+  openssl(directory, ['req', '-x509', ...NEW_KEY, ...files, '-days', '3650', '-subj', `/CN=${name}`]);
 }
 
 /** Writes `name.pem` and `name.key`. */
 export function makeCertificate(
-  folder: string,
+  directory: string,
   name: string,
-  authority: string,
+  issuer: string,
   hosts: string,
   { days = 3650, usage = 'serverAuth,clientAuth', more = '' }: { days?: number; usage?: string; more?: string } = {},
 ): void {
-  writeFileSync(join(folder, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=${usage}\n${more}`);
-  openssl(folder, ['req', ...NEW_KEY, '-keyout', `${name}.key`, '-out', `${name}.csr`, '-subj', `/CN=${name}`]);
-  const signer = ['-CA', `${authority}.pem`, '-CAkey', `${authority}.key`, '-CAcreateserial'];
+  writeFileSync(join(directory, `${name}.ext`), `subjectAltName=${hosts}\nextendedKeyUsage=${usage}\n${more}`);
+  openssl(directory, ['req', ...NEW_KEY, '-keyout', `${name}.key`, '-out', `${name}.csr`, '-subj', `/CN=${name}`]);
+  const signer = ['-CA', `${issuer}.pem`, '-CAkey', `${issuer}.key`, '-CAcreateserial'];
   const files = ['-in', `${name}.csr`, '-out', `${name}.pem`, '-extfile', `${name}.ext`];
-  openssl(folder, ['x509', '-req', ...files, ...signer, '-days', String(days)]);
+  openssl(directory, ['x509', '-req', ...files, ...signer, '-days', String(days)]);
 }
 
 /** Returns the certificate of the CA `name`, cross-signed by the CA `by`, as PEM text. It outlasts the original. */
-export function crossSigned(folder: string, name: string, by: string): string {
+export function crossSigned(directory: string, name: string, by: string): string {
   const signer = ['-CA', `${by}.pem`, '-CAkey', `${by}.key`];
-  openssl(folder, ['x509', '-in', `${name}.pem`, ...signer, '-days', '4000', '-out', 'cross.pem']);
-  return readFileSync(join(folder, 'cross.pem'), 'utf8');
+  openssl(directory, ['x509', '-in', `${name}.pem`, ...signer, '-days', '4000', '-out', 'cross.pem']);
+  return readFileSync(join(directory, 'cross.pem'), 'utf8');
 }
 
 function openssl(cwd: string, args: readonly string[]): void {

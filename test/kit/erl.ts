@@ -26,14 +26,14 @@ export function skipWithoutErl(): string | false {
  * its standard input as text.
  */
 export async function evalErl(expression: string, input: Uint8Array, deadlineMs = 60_000): Promise<Buffer> {
-  const folder = await mkdtemp(join(tmpdir(), 'erl-'));
+  const directory = await mkdtemp(join(tmpdir(), 'erl-'));
   try {
-    await writeFile(join(folder, 'input'), input);
+    await writeFile(join(directory, 'input'), input);
     const script = `{ok, Input} = file:read_file("input"), ok = file:write_file("output", begin ${expression} end), halt(0).`;
-    await runErl(script, folder, deadlineMs);
-    return await readFile(join(folder, 'output'));
+    await runErl(script, directory, deadlineMs);
+    return await readFile(join(directory, 'output'));
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 }
 

@@ -6,10 +6,10 @@ setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
 /** Returns the memory usage after a full garbage collection. */
-export function memoryKept(): NodeJS.MemoryUsage {
+export function retainedMemory(): NodeJS.MemoryUsage {
   collect();
   collect(); // Buffer memory is freed concurrently with the first collection.
   return process.memoryUsage();
 }
 
-export const heapKept = (): number => memoryKept().heapUsed;
+export const retainedHeap = (): number => retainedMemory().heapUsed;

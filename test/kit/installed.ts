@@ -14,7 +14,7 @@ import { repositoryRoot } from '../tooling/repository.ts';
 export const NEXT: readonly string[] = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];
 
 export interface Installed {
-  readonly folder: string;
+  readonly directory: string;
   readonly tarball: string;
   /** Writes a file into the application and returns its path. */
   write(name: string, text: string): string;
@@ -33,26 +33,26 @@ export async function installPackage(
   options: readonly string[] = [],
   packed?: string,
 ): Promise<Installed> {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-installed-')));
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-installed-')));
   const write = (name: string, text: string): string => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, text);
     return path;
   };
   write('package.json', '{ "private": true }');
   const args = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error'];
-  const tarball = packed ?? pack(stagedPackage ?? (await stageRepository(join(folder, 'staged'))), folder);
+  const tarball = packed ?? pack(stagedPackage ?? (await stageRepository(join(directory, 'staged'))), directory);
   const { status, stderr } = spawnSync('npm', [...args, ...options, tarball], {
-    cwd: folder,
+    cwd: directory,
     encoding: 'utf8',
     env: forNpm(),
   });
   assert.equal(status, 0, stderr);
   for (const tool of tools) {
-    symlinkSync(join(repositoryRoot, 'node_modules', tool), join(folder, 'node_modules', tool));
+    symlinkSync(join(repositoryRoot, 'node_modules', tool), join(directory, 'node_modules', tool));
   }
-  return { folder, tarball, write, remove: () => rmSync(folder, { recursive: true, force: true }) };
+  return { directory, tarball, write, remove: () => rmSync(directory, { recursive: true, force: true }) };
 }
 
 /** An application with more packages from npm. Without a network, the test is skipped, or fails in CI. */

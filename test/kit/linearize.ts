@@ -26,7 +26,7 @@ export interface RegisterModel<State, O extends TimedOperation> {
   /** Returns the same string for equal states. */
   keyOf(state: State): string;
   /** Whether the operation's response shows if it changed the state. The default is true for every operation. */
-  tellsEffect?(operation: O): boolean;
+  revealsEffect?(operation: O): boolean;
 }
 
 export interface Unexplained<State, O> {
@@ -49,17 +49,17 @@ export function findUnexplained<State, O extends TimedOperation>(
 ): Unexplained<State, O> | null {
   const operations = [...history].sort((a, b) => a.calledAt - b.calledAt);
   const answers = operations
-    .map((operation, place) => ({ operation, place }))
+    .map((operation, index) => ({ operation, place: index }))
     .filter(({ operation }) => operation.answeredAt !== Infinity)
     .sort((a, b) => a.operation.answeredAt - b.operation.answeredAt);
   const search = new Search(operations, model);
   let called = 0;
-  for (const { operation, place } of answers) {
+  for (const { operation, place: index } of answers) {
     // If a call and a response have the same time, the operations may have overlapped, so the call goes first.
     while (called < operations.length && (operations[called] as O).calledAt <= operation.answeredAt)
       search.call(called++);
     const before = search.states;
-    if (!search.answer(place)) return { operation, states: before };
+    if (!search.answer(index)) return { operation, states: before };
   }
   return null;
 }
@@ -67,7 +67,7 @@ export function findUnexplained<State, O extends TimedOperation>(
 class Search<State, O extends TimedOperation> {
   readonly #operations: readonly O[];
   readonly #model: RegisterModel<State, O>;
-  readonly #open = new Set<number>();
+  readonly #pending = new Set<number>();
   #configurations: readonly Configuration<State>[];
 
   constructor(operations: readonly O[], model: RegisterModel<State, O>) {
@@ -80,12 +80,12 @@ class Search<State, O extends TimedOperation> {
     return this.#configurations.map(({ state }) => state);
   }
 
-  call(place: number): void {
-    this.#open.add(place);
+  call(index: number): void {
+    this.#pending.add(index);
   }
 
   /** Keeps the configurations in which the operation has taken effect. Returns false if there are none. */
-  answer(place: number): boolean {
+  answer(index: number): boolean {
     const found = new Map<string, Configuration<State>>();
     const visited = new Set<string>();
     const stack = [...this.#configurations];
@@ -93,12 +93,12 @@ class Search<State, O extends TimedOperation> {
       const key = this.#keyOf(next);
       if (visited.has(key)) continue;
       visited.add(key);
-      if (next.done.includes(place)) {
-        const kept = { state: next.state, done: next.done.filter((other) => other !== place) };
+      if (next.done.includes(index)) {
+        const kept = { state: next.state, done: next.done.filter((other) => other !== index) };
         found.set(this.#keyOf(kept), kept);
       } else stack.push(...this.#follow(next));
     }
-    this.#open.delete(place);
+    this.#pending.delete(index);
     this.#configurations = this.#withoutCommon([...found.values()]);
     return found.size > 0;
   }
@@ -110,27 +110,27 @@ class Search<State, O extends TimedOperation> {
   #withoutCommon(configurations: Configuration<State>[]): Configuration<State>[] {
     const [first, ...others] = configurations;
     const common = (first?.done ?? []).filter(
-      (place) =>
-        (this.#operations[place] as O).answeredAt === Infinity && others.every(({ done }) => done.includes(place)),
+      (index) =>
+        (this.#operations[index] as O).answeredAt === Infinity && others.every(({ done }) => done.includes(index)),
     );
     if (common.length === 0) return configurations;
-    for (const place of common) this.#open.delete(place);
-    return configurations.map(({ state, done }) => ({ state, done: done.filter((place) => !common.includes(place)) }));
+    for (const index of common) this.#pending.delete(index);
+    return configurations.map(({ state, done }) => ({ state, done: done.filter((index) => !common.includes(index)) }));
   }
 
   /** Returns the configurations that result from linearizing one more operation. */
   #follow({ state, done }: Configuration<State>): Configuration<State>[] {
     const following: Configuration<State>[] = [];
-    for (const place of this.#open) {
-      if (done.includes(place)) continue;
-      const operation = this.#operations[place] as O;
+    for (const index of this.#pending) {
+      if (done.includes(index)) continue;
+      const operation = this.#operations[index] as O;
       const after = this.#model.apply(operation, state);
       if (after === undefined) continue;
-      const next = { state: after, done: withPlace(done, place) };
+      const next = { state: after, done: withIndex(done, index) };
       // An operation whose response matches and that changes nothing can be linearized now without losing any solution.
       // The exception is an operation that could change another state and give the same response.
       const isIdle = operation.answeredAt !== Infinity && this.#model.keyOf(after) === this.#model.keyOf(state);
-      if (isIdle && this.#model.tellsEffect?.(operation) !== false) return [next];
+      if (isIdle && this.#model.revealsEffect?.(operation) !== false) return [next];
       following.push(next);
     }
     return following;
@@ -141,7 +141,7 @@ class Search<State, O extends TimedOperation> {
   }
 }
 
-function withPlace(done: readonly number[], place: number): number[] {
-  const after = done.findIndex((other) => other > place);
-  return after < 0 ? [...done, place] : [...done.slice(0, after), place, ...done.slice(after)];
+function withIndex(done: readonly number[], index: number): number[] {
+  const after = done.findIndex((other) => other > index);
+  return after < 0 ? [...done, index] : [...done.slice(0, after), index, ...done.slice(after)];
 }

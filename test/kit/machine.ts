@@ -14,7 +14,7 @@ export function skipWithoutMounts(): string | false {
 
 /** The `skip` option of a test that creates a PID namespace. */
 export function skipWithoutPidNamespaces(): string | false {
-  return skipWhenRefused([...OWN_PIDS, 'true'], 'a PID namespace');
+  return skipWhenRefused([...IN_PID_NAMESPACE, 'true'], 'a PID namespace');
 }
 
 /** The `skip` option of a test that mounts an ext4 image. */
@@ -30,7 +30,7 @@ export function skipWithoutOtherOwners(): string | false {
 }
 
 /** A command prefix that runs the command in a new PID namespace, as a container does. */
-export const OWN_PIDS: readonly string[] = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
+export const IN_PID_NAMESPACE: readonly string[] = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 function skipWhenRefused([command = '', ...args]: readonly string[], what: string): string | false {
   if (spawnSync(command, args).status === 0 || process.env['CI'] === 'true') return false;
@@ -38,7 +38,7 @@ function skipWhenRefused([command = '', ...args]: readonly string[], what: strin
 }
 
 export interface SmallDisk {
-  readonly folder: string;
+  readonly directory: string;
   /** Remounts the disk with other options, such as `ro`. */
   remount(options: string): void;
   remove(): void;
@@ -46,21 +46,21 @@ export interface SmallDisk {
 
 /** Mounts a tmpfs of the given size. */
 export function mountDisk(size: string): SmallDisk {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-disk-'));
-  mount('-t', 'tmpfs', '-o', `size=${size},mode=700`, 'tmpfs', folder);
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-disk-'));
+  mount('-t', 'tmpfs', '-o', `size=${size},mode=700`, 'tmpfs', directory);
   return {
-    folder,
-    remount: (options) => mount('-o', `remount,${options}`, folder),
+    directory,
+    remount: (options) => mount('-o', `remount,${options}`, directory),
     remove() {
       // A lazy unmount succeeds even if an OS process still has files open on the disk.
-      spawnSync('umount', ['--lazy', folder]);
-      rmSync(folder, { recursive: true });
+      spawnSync('umount', ['--lazy', directory]);
+      rmSync(directory, { recursive: true });
     },
   };
 }
 
 export interface Drive {
-  readonly folder: string;
+  readonly directory: string;
   /** Simulates a power loss by discarding the page cache. No file on the drive may be open. */
   losePower(): void;
   /** Blocks all writes to the drive until `thaw` is called. */
@@ -71,36 +71,36 @@ export interface Drive {
 
 /** Mounts an ext4 image. The image file contains only the writes that the kernel has flushed to the drive. */
 export function mountDrive(size: string): Drive {
-  const place = mkdtempSync(join(tmpdir(), 'quorate-drive-'));
-  const [folder, image, copy] = [join(place, 'mounted'), join(place, 'image'), join(place, 'copy')];
-  mkdirSync(folder);
+  const root = mkdtempSync(join(tmpdir(), 'quorate-drive-'));
+  const [directory, image, copy] = [join(root, 'mounted'), join(root, 'image'), join(root, 'copy')];
+  mkdirSync(directory);
   run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, size);
   // The long commit interval prevents a journal commit from changing the image while `losePower` copies it.
-  const plugIn = (): void => mount('-o', 'loop,commit=600', image, folder);
+  const plugIn = (): void => mount('-o', 'loop,commit=600', image, directory);
   plugIn();
   return {
-    folder,
+    directory,
     losePower() {
       run('cp', '--sparse=always', image, copy);
-      run('umount', folder);
+      run('umount', directory);
       renameSync(copy, image);
       plugIn();
     },
-    freeze: () => run('fsfreeze', '--freeze', folder),
-    thaw: () => run('fsfreeze', '--unfreeze', folder),
+    freeze: () => run('fsfreeze', '--freeze', directory),
+    thaw: () => run('fsfreeze', '--unfreeze', directory),
     remove() {
-      spawnSync('fsfreeze', ['--unfreeze', folder]);
-      spawnSync('umount', ['--lazy', folder]);
-      rmSync(place, { recursive: true });
+      spawnSync('fsfreeze', ['--unfreeze', directory]);
+      spawnSync('umount', ['--lazy', directory]);
+      rmSync(root, { recursive: true });
     },
   };
 }
 
 export interface ThinDrive {
-  readonly folder: string;
+  readonly directory: string;
   /** Fills the underlying volume. The kernel still accepts writes to new blocks, but syncing them fails. */
   exhaust(): void;
-  giveRoom(): void;
+  freeSpace(): void;
   /** Unmounts cleanly and mounts again, which discards the page cache. No file on the drive may be open. */
   mountAgain(): void;
   remove(): void;
@@ -109,27 +109,27 @@ export interface ThinDrive {
 /** Mounts an ext4 image on a thinly provisioned volume, which can run out of space before the file system does. */
 export function mountThinDrive(): ThinDrive {
   const pool = mountDisk('140m');
-  const [folder, image, filler] = [
-    join(pool.folder, 'mounted'),
-    join(pool.folder, 'image'),
-    join(pool.folder, 'filler'),
+  const [directory, image, filler] = [
+    join(pool.directory, 'mounted'),
+    join(pool.directory, 'image'),
+    join(pool.directory, 'filler'),
   ];
-  mkdirSync(folder);
+  mkdirSync(directory);
   run('mkfs.ext4', '-q', '-b', '4096', '-E', 'lazy_itable_init=0', image, '128m');
   // The journal's blocks must be allocated, or a failed journal write would make the whole drive read-only.
   run('fallocate', '--length', '128m', image);
-  mount('-o', 'loop', image, folder);
+  mount('-o', 'loop', image, directory);
   return {
-    folder,
+    directory,
     exhaust() {
-      run('sync', '--file-system', folder);
-      run('fstrim', folder);
+      run('sync', '--file-system', directory);
+      run('fstrim', directory);
       spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M']);
     },
-    giveRoom: () => rmSync(filler),
+    freeSpace: () => rmSync(filler),
     mountAgain() {
-      run('umount', folder);
-      mount('-o', 'loop', image, folder);
+      run('umount', directory);
+      mount('-o', 'loop', image, directory);
     },
     remove: () => pool.remove(),
   };

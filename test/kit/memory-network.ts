@@ -76,18 +76,18 @@ export class MemoryNetwork {
 
   #dial(address: Address, events: ConnectionEvents): Connection {
     const key = `${address.host}:${address.port}`;
-    const near = new MemoryEnd(key, events, this.#options, this.#ends);
-    near.later(() => {
-      if (near.ended) return;
+    const clientEnd = new MemoryEnd(key, events, this.#options, this.#ends);
+    clientEnd.later(() => {
+      if (clientEnd.ended) return;
       const accept = this.#listeners.get(key);
-      if (accept === undefined) return near.cut('refused');
-      const far = new MemoryEnd(`memory:${key}`, null, this.#options, this.#ends);
-      near.other = far;
-      far.other = near;
-      far.events = accept(far);
+      if (accept === undefined) return clientEnd.cut('refused');
+      const serverEnd = new MemoryEnd(`memory:${key}`, null, this.#options, this.#ends);
+      clientEnd.other = serverEnd;
+      serverEnd.other = clientEnd;
+      serverEnd.events = accept(serverEnd);
       events.onOpen();
     });
-    return near;
+    return clientEnd;
   }
 }
 

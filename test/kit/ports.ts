@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:net';
 
 /** This range lies below the ephemeral ports, which the OS could assign to another socket at any time. */
-const [LEAST, MOST] = [10_000, 30_000];
+const [PORT_MIN, PORT_MAX] = [10_000, 30_000];
 
 /**
  * Returns a free loopback port that no other call returns, even in another test process. To reserve the port, this OS
@@ -10,16 +10,16 @@ const [LEAST, MOST] = [10_000, 30_000];
  */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = LEAST + 2 * Math.floor((Math.random() * (MOST - LEAST)) / 2);
-    const sign = await listen(port + 1);
-    if (sign === null) continue;
+    const port = PORT_MIN + 2 * Math.floor((Math.random() * (PORT_MAX - PORT_MIN)) / 2);
+    const reservation = await listen(port + 1);
+    if (reservation === null) continue;
     const server = await listen(port);
     if (server !== null) {
-      sign.unref();
+      reservation.unref();
       await close(server);
       return port;
     }
-    await close(sign);
+    await close(reservation);
   }
 }
 

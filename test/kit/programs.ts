@@ -25,7 +25,7 @@ export interface Program {
   kill(signal?: NodeJS.Signals): void;
 }
 
-const LINE_PATIENCE_MS = 120_000;
+const OUTPUT_TIMEOUT_MS = 120_000;
 
 const running: Set<ChildProcess> = new Set();
 process.on('exit', () => running.forEach(kill));
@@ -82,7 +82,7 @@ export function startProgram(
     output: () => text,
     ended: () => over,
     kill: (signal = 'SIGKILL') => void child.kill(signal),
-    printed(pattern, timeoutMs = LINE_PATIENCE_MS) {
+    printed(pattern, timeoutMs = OUTPUT_TIMEOUT_MS) {
       return new Promise((resolve, reject) => {
         const timer = setTimeout(
           () => finish(deadlineExceeded(timeoutMs, `the output ${pattern}\n${text}`)),
@@ -90,17 +90,17 @@ export function startProgram(
         );
         const finish = (result: RegExpExecArray | Error): void => {
           clearTimeout(timer);
-          waiters.delete(look);
+          waiters.delete(check);
           if (result instanceof Error) reject(result);
           else resolve(result);
         };
-        const look = (): void => {
+        const check = (): void => {
           const found = pattern.exec(text);
           if (found !== null) finish(found);
           else if (end !== undefined) finish(new Error(`ended with ${end} before printing ${pattern}\n${text}`));
         };
-        waiters.add(look);
-        look();
+        waiters.add(check);
+        check();
       });
     },
   };
@@ -167,7 +167,7 @@ export function hasErlang(test: TestContext): boolean {
 }
 
 /** Runs the source text as a module with a limit of 1,000 file descriptors. Resolves to its output. */
-export async function runWithFewHandles(test: Owner, text: string): Promise<string> {
+export async function runWithFewDescriptors(test: Owner, text: string): Promise<string> {
   const node = [process.execPath, '--input-type=module', '-e', text];
   const program = startProgram(test, 'sh', ['-c', 'ulimit -n 1000 && exec "$@"', 'sh', ...node]);
   if ((await program.ended()) !== 0) throw new Error(program.output());

@@ -18,11 +18,11 @@ import { freePort } from './ports.ts';
 
 /** `REDIS_SERVER` selects another Redis-compatible server. */
 const PROGRAM = process.env['REDIS_SERVER'] ?? 'redis-server';
-const SAFE = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
+const DURABLE_SETTINGS = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
 
 /** The `skip` option of a test that needs Redis. */
 export function skipWithoutRedis(): string | false {
-  if (isThere(PROGRAM) || process.env['CI'] === 'true') return false;
+  if (isInstalled(PROGRAM) || process.env['CI'] === 'true') return false;
   return `there is no ${PROGRAM} on the path (with CI=true this is a failure)`;
 }
 
@@ -30,10 +30,10 @@ export function skipWithoutRedis(): string | false {
 export const VALKEY = 'valkey-server';
 
 export function skipWithoutValkey(): string | false {
-  return isThere(VALKEY) ? false : `there is no ${VALKEY} on the path`;
+  return isInstalled(VALKEY) ? false : `there is no ${VALKEY} on the path`;
 }
 
-function isThere(program: string): boolean {
+function isInstalled(program: string): boolean {
   return spawnSync(program, ['--version']).error === undefined;
 }
 
@@ -54,7 +54,7 @@ async function connect(port: number): Promise<Client> {
 export class RedisServerProgram {
   readonly port: number;
   readonly #test: Owner;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #settings: readonly string[];
   readonly #name: string;
   #program!: Program;
@@ -64,11 +64,11 @@ export class RedisServerProgram {
     this.port = port;
     this.#settings = settings;
     this.#name = name;
-    this.#folder = mkdtempSync(join(tmpdir(), 'quorate-redis-'));
+    this.#directory = mkdtempSync(join(tmpdir(), 'quorate-redis-'));
     test.after(async () => {
       // A running server would write new files while the directory is removed.
       await this.kill();
-      rmSync(this.#folder, { recursive: true, force: true, maxRetries: 10 });
+      rmSync(this.#directory, { recursive: true, force: true, maxRetries: 10 });
     });
   }
 
@@ -87,8 +87,8 @@ export class RedisServerProgram {
   }
 
   async begin(): Promise<void> {
-    const at = ['--port', String(this.port), '--bind', '127.0.0.1', '--dir', this.#folder];
-    this.#program = startProgram(this.#test, this.#name, [...at, ...SAFE, ...this.#settings]);
+    const at = ['--port', String(this.port), '--bind', '127.0.0.1', '--dir', this.#directory];
+    this.#program = startProgram(this.#test, this.#name, [...at, ...DURABLE_SETTINGS, ...this.#settings]);
     await this.#program.printed(/Ready to accept connections/);
   }
 
@@ -114,7 +114,7 @@ export class RedisServerProgram {
 
   /** Deletes the server's persisted data. */
   loseFiles(): void {
-    rmSync(join(this.#folder, 'appendonlydir'), { recursive: true, force: true, maxRetries: 10 });
+    rmSync(join(this.#directory, 'appendonlydir'), { recursive: true, force: true, maxRetries: 10 });
   }
 }
 

@@ -8,7 +8,7 @@ import {
 } from '@opentelemetry/sdk-trace-node';
 
 /** The fields of a span that tests check. */
-export interface Seen {
+export interface SpanSummary {
   readonly id: string;
   readonly parent: string | null;
   readonly trace: string;
@@ -19,7 +19,7 @@ export interface Seen {
   readonly key: unknown;
 }
 
-export function seen(span: ReadableSpan): Seen {
+export function summarizeSpan(span: ReadableSpan): SpanSummary {
   const { spanId, traceId } = span.spanContext();
   return {
     id: spanId,
@@ -40,9 +40,9 @@ export function collectSpans(): InMemorySpanExporter {
 }
 
 /** Formats each span with its ancestors as `KIND name < KIND parent ...`, sorted. A missing parent is shown as `?`. */
-export function linesOf(spans: readonly Seen[]): string[] {
+export function linesOf(spans: readonly SpanSummary[]): string[] {
   const byId = new Map(spans.map((span) => [span.id, span]));
-  const lineOf = ({ kind, name, parent, error }: Seen): string => {
+  const lineOf = ({ kind, name, parent, error }: SpanSummary): string => {
     const own = `${kind} ${name}${error === null ? '' : ` (${error})`}`;
     if (parent === null) return own;
     const above = byId.get(parent);

@@ -15,9 +15,9 @@ export async function until(
   whatFor: string | (() => string | Promise<string>) = String(condition),
   deadlineMs = 120_000,
 ): Promise<void> {
-  const giveUpAt = performance.now() + deadlineMs;
+  const deadlineAt = performance.now() + deadlineMs;
   while (!(await condition())) {
-    if (performance.now() > giveUpAt) {
+    if (performance.now() > deadlineAt) {
       throw deadlineExceeded(deadlineMs, typeof whatFor === 'string' ? whatFor : await whatFor());
     }
     await delay(5);

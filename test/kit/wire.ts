@@ -20,7 +20,7 @@ import { startProgram, type Program } from './programs.ts';
 
 export const COOKIE = 'wire-test';
 export const VICTIM = 'victim@127.0.0.1';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 export interface Victim {
   readonly program: Program;
@@ -52,7 +52,7 @@ export async function startGood(t: TestContext, victim: Victim, options: NodeOpt
 export function ask(node: LocalNode, name: string, ...request: readonly unknown[]): Promise<unknown> {
   return node.run((self) => {
     self.send(tuple(atom(name), atom(VICTIM)), tuple(self.pid, ...request));
-    return self.receive(PATIENCE);
+    return self.receive(TIMEOUT);
   });
 }
 
@@ -78,7 +78,7 @@ export function startPinging(node: LocalNode, pauseMs = 5, target: string = VICT
     for (let i = 0; !stopping; i++) {
       const from = performance.now();
       self.send(echo, tuple(self.pid, i));
-      assert.equal(await self.receive(PATIENCE), i);
+      assert.equal(await self.receive(TIMEOUT), i);
       took.push(performance.now() - from);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
@@ -118,7 +118,7 @@ export class Attacker {
   }
 
   /** Connects to the victim and completes the handshake. */
-  static async proved(t: TestContext, name: string, victim: Victim): Promise<Attacker> {
+  static async authenticated(t: TestContext, name: string, victim: Victim): Promise<Attacker> {
     const attacker = new Attacker(t, name, victim.port, (peer) => peer.name(name));
     await until(() => attacker.peer.received.some((body) => body[0] === 0x4e), 'the challenge');
     attacker.peer.reply(COOKIE);

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { cron, kv, leader, PaxosKV, Paxtor, withLock } from '../../kv/index.ts';
-import { takeAway } from '../../kv/coordination/locks/query.ts';
-import { keepLooking } from '../../kv/node/discovery.ts';
+import { forceRelease } from '../../kv/coordination/locks/query.ts';
+import { runDiscovery } from '../../kv/node/discovery.ts';
 import { findStart } from '../../kv/coordination/singletons/spec.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { Exit } from '../../runtime/index.ts';
@@ -35,7 +35,7 @@ test('a lost leadership removes its listener from the signal of its process', ()
     n1.run(async (self) => {
       const before = getEventListeners(self.signal, 'abort').length;
       const { hold } = await leader.campaign('chief', 1);
-      await takeAway('leader', 'chief', 0, () => undefined);
+      await forceRelease('leader', 'chief', 0, () => undefined);
       assert.deepEqual([hold.state, getEventListeners(self.signal, 'abort').length], ['lost', before]);
     }),
   ));
@@ -65,7 +65,7 @@ test('peer discovery continues after a task of the lookup fails, and logs the fa
     const find = (): Promise<never> => (seen.push('look'), failInTask());
     await cluster.nodes[0].run((self) =>
       self.spawn((own) =>
-        keepLooking(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
+        runDiscovery(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
       ),
     );
     await cluster.advance(12_000);
@@ -74,16 +74,16 @@ test('peer discovery continues after a task of the lookup fails, and logs the fa
 
 test('the lookup is no longer called after the discovery process is killed', () =>
   simulate({ nodes: 1 }, async (cluster) => {
-    let looks = 0;
-    const find = async (): Promise<string[]> => ((looks += 1), []);
+    let lookups = 0;
+    const find = async (): Promise<string[]> => ((lookups += 1), []);
     const [n1] = cluster.nodes;
     const keeper = await n1.run((self) =>
-      self.spawn((own) => keepLooking(own, innerOf(own).scheduler.env, find, ({ code }) => assert.fail(code))),
+      self.spawn((own) => runDiscovery(own, innerOf(own).scheduler.env, find, ({ code }) => assert.fail(code))),
     );
     await cluster.advance(1000);
     await n1.run((self) => self.exit(keeper, Exit.kill));
     await cluster.advance(12_000);
-    assert.equal(looks, 1);
+    assert.equal(lookups, 1);
   }));
 
 export class Placed extends GenServer {

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, leader, once, Paxtor, StoreError } from '../../kv/index.ts';
 import { retryWhileUnknown } from '../../kv/tools/backup/restore.ts';
-import { keepLooking } from '../../kv/node/discovery.ts';
+import { runDiscovery } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
 
-const NEAR = { seed: 1, latencyMs: [5, 5] } as const;
+const LOW_LATENCY = { seed: 1, latencyMs: [5, 5] } as const;
 
 class Plain extends GenServer<null> {
   override init() {
@@ -20,7 +20,7 @@ class Plain extends GenServer<null> {
 }
 
 /** Tracks the state of a promise: `waits`, `done`, or the code of its error. */
-function follow(work: Promise<unknown>): { state: string } {
+function track(work: Promise<unknown>): { state: string } {
   const seen = { state: 'waits' };
   work.then(
     () => (seen.state = 'done'),
@@ -31,10 +31,10 @@ function follow(work: Promise<unknown>): { state: string } {
 
 test('once never calls its function with a signal that has already aborted', async () => {
   for (let stopMs = 20; stopMs <= 60; stopMs += 10)
-    await simulate(NEAR, async (cluster) => {
+    await simulate(LOW_LATENCY, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const wasAborted = (): Promise<boolean> => once('work', ({ signal }) => signal.aborted);
-      await n1.run(() => follow(wasAborted()));
+      await n1.run(() => track(wasAborted()));
       await cluster.advance(stopMs);
       await cluster.stop(n1);
       assert.equal(await n2.run(wasAborted), false, `stopped at ${stopMs} ms`);
@@ -43,31 +43,31 @@ test('once never calls its function with a signal that has already aborted', asy
 
 test('a campaign survives a partition and can be aborted at any point before it succeeds', async () => {
   for (let atMs = 5; atMs <= 45; atMs += 10)
-    await simulate(NEAR, async (cluster) => {
+    await simulate(LOW_LATENCY, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const ending = new AbortController();
-      const cutOff = await n1.run(() => follow(leader.campaign('a', 1)));
-      const givenUp = await n2.run(() => follow(leader.campaign('b', 1, { signal: ending.signal })));
+      const partitioned = await n1.run(() => track(leader.campaign('a', 1)));
+      const abandoned = await n2.run(() => track(leader.campaign('b', 1, { signal: ending.signal })));
       await cluster.advance(atMs);
-      const expected = givenUp.state === 'waits' ? 'aborted' : 'done';
+      const expected = abandoned.state === 'waits' ? 'aborted' : 'done';
       ending.abort();
       cluster.cut(n1);
       await cluster.advance(4000);
       cluster.heal();
       await cluster.advance(10_000);
-      assert.deepEqual([cutOff.state, givenUp.state], ['done', expected], `at ${atMs} ms`);
+      assert.deepEqual([partitioned.state, abandoned.state], ['done', expected], `at ${atMs} ms`);
     });
 });
 
 test('without a quorum, resign cancels a pending proclaim, and an observer ends with its process or node', () =>
-  simulate(NEAR, async (cluster) => {
+  simulate(LOW_LATENCY, async (cluster) => {
     const [n1] = cluster.nodes;
     const leadership = await n1.run(() => leader.campaign('a', 1));
     cluster.cut(n1);
-    const all = [await n1.run(() => follow(leadership.proclaim(2)))];
+    const all = [await n1.run(() => track(leadership.proclaim(2)))];
     await cluster.advance(50);
     await n1.run(() => leadership.resign());
-    const observe = (): number => all.push(follow(leader.observe('a').next()));
+    const observe = (): number => all.push(track(leader.observe('a').next()));
     await n1.run((self) => self.spawn(observe));
     await cluster.advance(1000);
     assert.deepEqual(all, [{ state: 'lock_lost' }, { state: 'done' }]);
@@ -77,7 +77,7 @@ test('without a quorum, resign cancels a pending proclaim, and an observer ends 
   }));
 
 test('compareAndSet and campaign store a value as it was at the time of the call', () =>
-  simulate(NEAR, ({ nodes: [n1] }) =>
+  simulate(LOW_LATENCY, ({ nodes: [n1] }) =>
     n1.run(async () => {
       const value = [1];
       const stored = Promise.all([kv.compareAndSet('a', null, value), leader.campaign('a', value)]);
@@ -88,17 +88,17 @@ test('compareAndSet and campaign store a value as it was at the time of the call
   ));
 
 test('a placement function that never resolves fails one call, and the singleton can still be started', () =>
-  simulate(NEAR, async (cluster) => {
+  simulate(LOW_LATENCY, async (cluster) => {
     const [n1] = cluster.nodes;
     const name = Paxtor.name('a', Plain, { timeoutMs: 1000, placement: () => new Promise(() => undefined) });
-    const first = await n1.run(() => follow(Paxtor.whereis(name)));
+    const first = await n1.run(() => track(Paxtor.whereis(name)));
     await cluster.advance(1500);
     assert.equal(first.state, 'timeout');
     await n1.run(() => Paxtor.whereis(Paxtor.name('a', Plain)));
   }));
 
 test('moving an eager singleton that has no other standby node leaves it running', () =>
-  simulate(NEAR, async (cluster) => {
+  simulate(LOW_LATENCY, async (cluster) => {
     const [n1] = cluster.nodes;
     const name = await n1.run(() => Paxtor.name('a', Plain, { eager: true }));
     await cluster.advance(500);
@@ -107,7 +107,7 @@ test('moving an eager singleton that has no other standby node leaves it running
 
 for (const how of ['move', 'stop'])
   test(`a singleton that started before its standbys leaves its node promptly on ${how}`, () =>
-    simulate(NEAR, async (cluster) => {
+    simulate(LOW_LATENCY, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const name = Paxtor.name('a', Plain, { placement: 'local' });
       const before = await n1.run(() => Paxtor.whereis(name));
@@ -123,9 +123,9 @@ for (const how of ['move', 'stop'])
 
 test('once keeps waiting if the lock is lost before its function has started', async () => {
   for (let cutMs = 25; cutMs <= 55; cutMs += 10)
-    await simulate(NEAR, async (cluster) => {
+    await simulate(LOW_LATENCY, async (cluster) => {
       const [n1] = cluster.nodes;
-      const work = await n1.run(() => follow(once('work', () => 1)));
+      const work = await n1.run(() => track(once('work', () => 1)));
       await cluster.advance(cutMs);
       cluster.cut(n1);
       await cluster.advance(4000);
@@ -144,11 +144,11 @@ test('a write with an unknown outcome is not reported as not-applied when its re
 });
 
 test('a resize request is withdrawn when it was given the signal of a process that exits', () =>
-  simulate(NEAR, async (cluster) => {
+  simulate(LOW_LATENCY, async (cluster) => {
     const [n1] = cluster.nodes;
     cluster.cut(n1);
     await cluster.advance(15_000);
-    await n1.run((self) => self.spawn(({ signal }) => follow(Cluster.resizeCluster(4, { signal }))));
+    await n1.run((self) => self.spawn(({ signal }) => track(Cluster.resizeCluster(4, { signal }))));
     await cluster.advance(3000);
     cluster.heal();
     await cluster.advance(30_000);
@@ -161,7 +161,7 @@ test('peer discovery continues after a lookup that never settles', () =>
     const find = (): Promise<never> => new Promise(() => seen.push('look'));
     await cluster.nodes[0].run((self) =>
       self.spawn((own) =>
-        keepLooking(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
+        runDiscovery(own, innerOf(own).scheduler.env, find, (event) => seen.push(JSON.stringify(event))),
       ),
     );
     await cluster.advance(70_000);
@@ -169,7 +169,7 @@ test('peer discovery continues after a lookup that never settles', () =>
   }));
 
 test('a start under a global name fails with the error from init, even if the quorum is lost meanwhile', () =>
-  simulate(NEAR, async (cluster) => {
+  simulate(LOW_LATENCY, async (cluster) => {
     class Failing extends Plain {
       override init(): never {
         cluster.cut('n1');

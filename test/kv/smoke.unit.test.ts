@@ -1,7 +1,7 @@
 /** A smoke test that runs a cluster as three OS processes, with real sockets and real files, as part of `npm test`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertAnswer } from '../kit/answers.ts';
+import { assertResult } from '../kit/answers.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 
@@ -22,22 +22,22 @@ test('three OS processes keep acknowledged writes through kill -9 of one node, a
   };
 
   const [n1, n2, n3] = await startAll();
-  assertAnswer(await n1.ask('put', 'before', 'from n1'), { ok: true, value: 'from n1' });
-  assertAnswer(await n2.ask('put', 'before', 'from n2'), { ok: true, value: 'from n1' });
-  assertAnswer(await n3.ask('bind', 'ephemeral', 'on n3'), { ok: true, value: 'on n3' });
+  assertResult(await n1.ask('put', 'before', 'from n1'), { ok: true, value: 'from n1' });
+  assertResult(await n2.ask('put', 'before', 'from n2'), { ok: true, value: 'from n1' });
+  assertResult(await n3.ask('bind', 'ephemeral', 'on n3'), { ok: true, value: 'on n3' });
 
   await n3.kill();
-  assertAnswer(await n2.ask('put', 'after', 'from n2'), { ok: true, value: 'from n2' });
+  assertResult(await n2.ask('put', 'after', 'from n2'), { ok: true, value: 'from n2' });
   await until(() => isDeleted(n1, 'ephemeral'), 'the key that was bound to a process on n3 to be deleted');
 
   await n2.kill();
   await until(async () => !(await n1.status()).hasQuorum, 'n1 to lose its quorum');
-  assertAnswer(await n1.ask('put', 'refused', 1), { ok: false, error: 'no_quorum' });
+  assertResult(await n1.ask('put', 'refused', 1), { ok: false, error: 'no_quorum' });
 
   await n1.kill();
   for (const node of await startAll()) {
-    assertAnswer(await node.ask('get', 'before'), { ok: true, value: 'from n1' });
-    assertAnswer(await node.ask('get', 'after'), { ok: true, value: 'from n2' });
+    assertResult(await node.ask('get', 'before'), { ok: true, value: 'from n1' });
+    assertResult(await node.ask('get', 'after'), { ok: true, value: 'from n2' });
     assert.equal(await isDeleted(node, 'refused'), true);
   }
 });

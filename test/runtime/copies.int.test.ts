@@ -15,20 +15,20 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** Runs a script in which `first` and `second` are two copies of the library, or with `same` the same copy. */
 function run(t: TestContext, body: string, options: { same?: boolean; args?: string[] } = {}): [Program, string[]] {
-  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-copies-')));
-  t.after(() => rmSync(folder, { recursive: true }));
-  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
-  const places = ['one', 'two'].map((name) => join(folder, name));
-  for (const place of places) {
-    cpSync(join(root, 'dist/runtime'), join(place, 'dist/runtime'), { recursive: true });
-    writeFileSync(join(place, 'package.json'), '{ "type": "module" }');
+  const directory = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-copies-')));
+  t.after(() => rmSync(directory, { recursive: true }));
+  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+  const paths = ['one', 'two'].map((name) => join(directory, name));
+  for (const path of paths) {
+    cpSync(join(root, 'dist/runtime'), join(path, 'dist/runtime'), { recursive: true });
+    writeFileSync(join(path, 'package.json'), '{ "type": "module" }');
   }
-  const load = (place: string | undefined): string =>
-    `await import('${pathToFileURL(`${place}/dist/runtime/index.js`).href}')`;
-  const program = join(folder, 'program.mjs');
-  const second = load(options.same === true ? places[0] : places[1]);
-  writeFileSync(program, `const first = ${load(places[0])}, second = ${second};\n${body}\nconsole.log('done');`);
-  return [startProgram(t, process.execPath, [...(options.args ?? []), program]), places];
+  const load = (path: string | undefined): string =>
+    `await import('${pathToFileURL(`${path}/dist/runtime/index.js`).href}')`;
+  const program = join(directory, 'program.mjs');
+  const second = load(options.same === true ? paths[0] : paths[1]);
+  writeFileSync(program, `const first = ${load(paths[0])}, second = ${second};\n${body}\nconsole.log('done');`);
+  return [startProgram(t, process.execPath, [...(options.args ?? []), program]), paths];
 }
 
 const countOf = (output: string, text: string): number => output.split(text).length - 1;
@@ -48,7 +48,7 @@ test('importing the same copy twice causes no warning', async (t) => {
 });
 
 test('two copies in one bundle cause a warning, but a bundle that is evaluated twice does not', async (t) => {
-  const [unbundled, places] = run(t, '');
+  const [unbundled, paths] = run(t, '');
   await unbundled.ended();
   for (const [count, file] of [
     [1, 'bundle.mjs'],
@@ -56,11 +56,11 @@ test('two copies in one bundle cause a warning, but a bundle that is evaluated t
     [1, 'command'],
     [2, 'command'],
   ] as const) {
-    const contents = places
+    const contents = paths
       .slice(0, count)
-      .map((place) => `import '${place}/dist/runtime/copies.js';`)
+      .map((path) => `import '${path}/dist/runtime/copies.js';`)
       .join('');
-    const outfile = `${places[0]}/${file}`;
+    const outfile = `${paths[0]}/${file}`;
     await build({ stdin: { contents, resolveDir: root }, outfile, bundle: true, platform: 'node', format: 'esm' });
     const program = startProgram(t, process.execPath, ['--import', `${outfile}?before`, outfile]);
     assert.equal(await program.ended(), 0, program.output());
@@ -84,14 +84,13 @@ test('errors caused by a second copy mention that copy', async (t) => {
     await node.stop();`;
   const [program, [one, two]] = run(t, body);
   assert.equal(await program.ended(), 0, program.output());
-  const said = program
+  const errors = program
     .output()
     .split('\n')
     .filter((line) => /^(no_|badarg|not_sendable)/.test(line));
-  assert.equal(said.length, 6, program.output());
-  for (const line of said.slice(0, 5))
-    assert.ok(line.includes(`loaded 2 times, from ${one} and from ${two}`), line);
-  assert.match(said[5] ?? '', /a Pid from another copy of quorate at message\.other/);
+  assert.equal(errors.length, 6, program.output());
+  for (const line of errors.slice(0, 5)) assert.ok(line.includes(`loaded 2 times, from ${one} and from ${two}`), line);
+  assert.match(errors[5] ?? '', /a Pid from another copy of quorate at message\.other/);
 });
 
 test('two copies work side by side with one node each, and the warning can be disabled', async (t) => {

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { readFile, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makeFolder, openFolder } from '../../runtime/files.ts';
+import { makeDirectory, openDirectory } from '../../runtime/files.ts';
 import { IoFile } from '../../runtime/io/io.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 
 test('a log that is extended ahead of its writes contains them in order, followed by zeros', async (t) => {
   const directory = temporaryDirectory(t);
-  const log = await openFolder(directory, Date.now).create('log', true);
+  const log = await openDirectory(directory, Date.now).create('log', true);
   const writes = Array.from({ length: 100 }, (_, i) => Buffer.alloc(1000, i + 1));
   for (const bytes of writes) await log.write(bytes);
   await log.close();
@@ -24,8 +24,8 @@ test(
     const directory = temporaryDirectory(t);
     // This device accepts every write and fails every sync, which shows when a sync happens.
     await symlink('/dev/null', join(directory, 'file'));
-    const folder = openFolder(directory, Date.now);
-    const [log, other] = [await folder.create('file', true), await folder.create('file')];
+    const opened = openDirectory(directory, Date.now);
+    const [log, other] = [await opened.create('file', true), await opened.create('file')];
     const synced = { syscall: 'fdatasync' };
     await assert.rejects(log.write(Buffer.from('vote')), synced);
     await other.write(Buffer.alloc(3 << 20));
@@ -37,31 +37,31 @@ test(
 
 test('a removed directory fails writes to its open files, and is not created again', async (t) => {
   const directory = join(temporaryDirectory(t), 'buckets');
-  const folder = openFolder(directory, Date.now);
-  const log = await folder.create('log', true);
+  const opened = openDirectory(directory, Date.now);
+  const log = await opened.create('log', true);
   await rm(directory, { recursive: true });
   await assert.rejects(
     log.write(Buffer.from('vote')).finally(() => log.close()),
     { code: 'ENOENT' },
   );
-  await assert.rejects(folder.create('next'), { code: 'ENOENT' });
+  await assert.rejects(opened.create('next'), { code: 'ENOENT' });
 });
 
 test('a missing directory is empty, but a link to a missing volume is an error', async (t) => {
   const directory = temporaryDirectory(t);
-  const folder = openFolder(join(directory, 'buckets'), Date.now);
-  assert.deepEqual(await folder.list(), []);
-  await symlink(join(directory, 'volume'), folder.place);
-  await assert.rejects(folder.list(), /volume/);
+  const opened = openDirectory(join(directory, 'buckets'), Date.now);
+  assert.deepEqual(await opened.list(), []);
+  await symlink(join(directory, 'volume'), opened.path);
+  await assert.rejects(opened.list(), /volume/);
 });
 
 test('the parent of each new directory is synced, even if an earlier sync failed', async (t) => {
   const directory = temporaryDirectory(t);
   const sync = t.mock.method(IoFile.prototype, 'sync');
-  await makeFolder(join(directory, 'buckets', 'one'));
+  await makeDirectory(join(directory, 'buckets', 'one'));
   assert.equal(sync.mock.callCount(), 2);
   sync.mock.mockImplementationOnce(() => Promise.reject(new Error('EIO')));
-  await assert.rejects(makeFolder(join(directory, 'two')), /EIO/);
-  await makeFolder(join(directory, 'two'));
+  await assert.rejects(makeDirectory(join(directory, 'two')), /EIO/);
+  await makeDirectory(join(directory, 'two'));
   assert.equal(sync.mock.callCount(), 4);
 });

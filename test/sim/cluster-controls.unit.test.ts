@@ -9,10 +9,10 @@ import { firstViolation, SCENARIOS } from './whole-nodes.ts';
 /**
  * Controls that need more seeds are run by hand: `npm run sim -- cluster/onlookers --off disputes-stand --seeds 1000`.
  */
-const SEEDS_OF_CONTROLS = 60;
+const CONTROL_SEEDS_MAX = 60;
 
 describe('the cluster simulation', () => {
-  const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= SEEDS_OF_CONTROLS);
+  const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= CONTROL_SEEDS_MAX);
   const quick = controls.filter(({ seedsMax }) => seedsMax <= 20).slice(0, 1);
   for (const control of isSoak ? controls : quick) {
     it(`finds a violation within ${control.seedsMax} seeds of ${control.scenario} without the rule: ${control.rule}`, async () => {

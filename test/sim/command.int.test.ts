@@ -30,9 +30,9 @@ describe('the simulator CLI', () => {
   });
 
   it('records and replays a run, and reports the first event that differs', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-test-'));
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-sim-test-'));
     try {
-      const file = join(folder, 'events');
+      const file = join(directory, 'events');
       assert.equal(run('losing/c2p2k2', 'record', '3', '--file', file).code, 0);
       assert.equal(run('losing/c2p2k2', 'replay', '--file', file).code, 0);
       const lines = readFileSync(file, 'utf8').split('\n');
@@ -42,7 +42,7 @@ describe('the simulator CLI', () => {
       assert.equal(code, 1);
       assert.match(err, /event 40 .*\n.*what did not happen/);
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   });
 

@@ -5,7 +5,7 @@
 import { findControl } from './controls/index.ts';
 import { UsageError } from './cli/options.ts';
 import { loadCores } from './cores.ts';
-import { CALM, drawEverything, drawOneConfiguration, isSensible } from './parameters.ts';
+import { CALM, drawEverything, drawOneConfiguration, isValid } from './parameters.ts';
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import { World } from './world.ts';
 import type { Control } from './controls/control.ts';
@@ -25,7 +25,7 @@ function coresWith(replacements: readonly Replacement[]): Promise<Cores> {
 }
 
 /** Limits the history of a cell to this length. The length is a constant, so the cores have to be patched. */
-function rememberOnly(history: number): readonly Replacement[] {
+function limitHistory(history: number): readonly Replacement[] {
   if (history === CALM.history) return [];
   return [{ module: 'change', from: 'HISTORY_MAX = 16', to: `HISTORY_MAX = ${history}` }];
 }
@@ -91,13 +91,13 @@ function controlNamed(name: string): Control {
 async function runShape(shape: Shape, seed: number, options: ScenarioOptions): Promise<ScenarioReport> {
   const { print, knobs = {}, off } = options;
   const parameters = parametersOf(shape, seed, knobs);
-  if (!isSensible(parameters)) {
+  if (!isValid(parameters)) {
     return { violation: null, parameters: 'invalid parameters', counts: {}, events: 0, digest: '' };
   }
   const control = off === undefined ? undefined : controlNamed(off);
   const switched = control?.replacements ?? [];
-  const remembers = switched.some(({ module }) => module === 'change') ? [] : rememberOnly(parameters.history);
-  const replacements = [...remembers, ...(shape.always ?? []), ...switched];
+  const historyPatches = switched.some(({ module }) => module === 'change') ? [] : limitHistory(parameters.history);
+  const replacements = [...historyPatches, ...(shape.always ?? []), ...switched];
   const cores = await coresWith(replacements);
   return new World(cores, seed, { parameters, knobs, print, off: control?.shell ?? [] }).run();
 }
@@ -141,7 +141,7 @@ const shuffled = (random: Random): Partial<Parameters> => ({
   delayMsMax: random.pick([3, 10, 25]),
 });
 const lossy = (random: Random): Partial<Parameters> => ({ ...shuffled(random), loss: random.pick([0.05, 0.15, 0.3]) });
-const parted = (random: Random): Partial<Parameters> => ({ ...shuffled(random), partitions: 1 + random.below(4) });
+const partitioned = (random: Random): Partial<Parameters> => ({ ...shuffled(random), partitions: 1 + random.below(4) });
 
 export const CORE_SCENARIOS: readonly Scenario[] = [
   looping('shuffling/c1p1k1', 'reordered messages: one client, one proposer, one key', shuffled),
@@ -152,8 +152,8 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
   looping('losing/c2p2k1.i', 'three acceptors with quorums of one', lossy, { mustFail: true, always: QUORUM_OF_ONE }),
   looping('losing/c2p2k2', 'lost messages: two clients, two proposers, two keys', lossy),
   looping('losing/c6p2k2', 'lost messages: six clients, two proposers, two keys', lossy),
-  looping('partitioning/c1p1k1', 'one-way and two-way partitions: one client, one proposer, one key', parted),
-  looping('partitioning/c2p2k2', 'one-way and two-way partitions: two clients, two proposers, two keys', parted),
+  looping('partitioning/c1p1k1', 'one-way and two-way partitions: one client, one proposer, one key', partitioned),
+  looping('partitioning/c2p2k2', 'one-way and two-way partitions: two clients, two proposers, two keys', partitioned),
   looping('membership/c2p2k2.a3.a4', 'a fourth acceptor joins three', (random) => ({
     ...lossy(random),
     surplus: 1,
@@ -176,7 +176,7 @@ export const CORE_SCENARIOS: readonly Scenario[] = [
     'membership/c2p2k2.outside',
     'acceptors join and leave, and the proposers start as non-members',
     (random) => ({
-      ...parted(random),
+      ...partitioned(random),
       surplus: 2,
       outside: 1,
       steps: 8,

@@ -41,27 +41,27 @@ const RUNTIME = new URL('../../runtime/', import.meta.url);
 
 export async function loadCores(replacements: readonly Replacement[] = []): Promise<Cores> {
   if (replacements.length === 0) return importFrom(COMPILED);
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-sim-'));
   try {
-    cpSync(join(COMPILED, 'paxos'), join(folder, 'paxos'), { recursive: true });
-    mkdirSync(join(folder, 'membership'));
+    cpSync(join(COMPILED, 'paxos'), join(directory, 'paxos'), { recursive: true });
+    mkdirSync(join(directory, 'membership'));
     // The runtime is not copied, so the copy imports the original runtime.
     for (const name of ['membership/config.js', 'hash.js', 'key-map.js']) {
       const text = readFileSync(join(COMPILED, name), 'utf8');
-      writeFileSync(join(folder, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));
+      writeFileSync(join(directory, name), text.replaceAll(/(?:\.\.\/)+runtime\//g, RUNTIME.href));
     }
-    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
     for (const { module, from, to } of replacements) {
-      replaceOnce(join(folder, module === 'config' ? 'membership' : 'paxos', `${module}.js`), from, to);
+      replaceOnce(join(directory, module === 'config' ? 'membership' : 'paxos', `${module}.js`), from, to);
     }
-    return await importFrom(`${folder}/`);
+    return await importFrom(`${directory}/`);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-async function importFrom(folder: string): Promise<Cores> {
+async function importFrom(directory: string): Promise<Cores> {
   const cores: Record<string, unknown> = {};
-  for (const name of MODULES) Object.assign(cores, await import(pathToFileURL(`${folder}${name}.js`).href));
+  for (const name of MODULES) Object.assign(cores, await import(pathToFileURL(`${directory}${name}.js`).href));
   return cores as unknown as Cores;
 }

@@ -65,7 +65,7 @@ export class Faults {
     this.#world.owners.onCrash(node);
     this.#world.links.announce(node.index);
     this.#world.schedule.after(downMs, () => {
-      node.comeBack();
+      node.restart();
       this.#world.links.announce(node.index);
     });
   }
@@ -75,13 +75,13 @@ export class Faults {
     const side = nodes.map(() => random.chance(0.5));
     const isOneWay = random.chance(0.3);
     const isNoticed = random.chance(0.7);
-    const mendMs = random.between(20, 250);
-    this.#world.trace(0, 'partition', mendMs, () => `${side.map(Number).join('')}${isOneWay ? ' one way' : ''}`);
+    const repairMs = random.between(20, 250);
+    this.#world.trace(0, 'partition', repairMs, () => `${side.map(Number).join('')}${isOneWay ? ' one way' : ''}`);
     for (let from = 0; from < side.length; from++) {
       for (let to = 0; to < side.length; to++) {
         if (side[from] === side[to] || (isOneWay && side[from] === true)) continue;
         network.break(from, to);
-        schedule.after(mendMs, () => network.mend(from, to));
+        schedule.after(repairMs, () => network.repair(from, to));
       }
     }
     if (!isNoticed) return;
@@ -89,7 +89,7 @@ export class Faults {
       for (let b = 0; b < a; b++) {
         if (side[a] === side[b]) continue;
         links.cut(a, b);
-        schedule.after(mendMs, () => links.mend(a, b));
+        schedule.after(repairMs, () => links.repair(a, b));
       }
     }
   }

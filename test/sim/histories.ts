@@ -15,7 +15,7 @@ import type { Ballot, Cell, Key } from '../../kv/paxos/messages.ts';
 import type { Invariants } from './invariants.ts';
 import type { HistoryOperation, Value } from './linearizable.ts';
 
-interface Rumour {
+interface Observed {
   /** The highest version that was observed, even if the key has been erased since. */
   readonly version: Ballot;
   /** The live cell at that version, or null if the key did not exist. */
@@ -26,17 +26,17 @@ export interface Called {
   readonly key: Key;
   readonly operation: HistoryOperation;
   /** What clients had observed when the call began. */
-  readonly known: Rumour;
+  readonly known: Observed;
   /** The number of times that the cluster had lost all state when the call began. */
   readonly losses: number;
 }
 
-const NOTHING_KNOWN: Rumour = { version: ZERO, cell: null };
+const NOTHING_KNOWN: Observed = { version: ZERO, cell: null };
 
 export class Histories {
   readonly #invariants: Invariants;
   readonly #history = new History();
-  readonly #known = new Map<Key, Rumour>();
+  readonly #known = new Map<Key, Observed>();
   readonly #creators = new Map<string, number>();
   #losses = 0;
 
@@ -53,8 +53,8 @@ export class Histories {
   answer(called: Called, result: Value | undefined, cell: Cell | null | undefined): void {
     this.#history.answer(called.operation, result);
     if (cell === undefined || called.losses !== this.#losses) return;
-    this.#checkRumour(called, cell);
-    this.#spread(called.key, cell);
+    this.#checkMonotonic(called, cell);
+    this.#recordObserved(called.key, cell);
   }
 
   /** Removes an operation that reported that it had no effect. The history must be linearizable without it. */
@@ -82,19 +82,21 @@ export class Histories {
     this.#history.finish();
   }
 
-  #checkRumour({ key, known, operation }: Called, cell: Cell | null): void {
-    const told = `${operation.kind} ${operation.id} of ${key} observed ${describeCell(cell)}`;
+  #checkMonotonic({ key, known, operation }: Called, cell: Cell | null): void {
+    const description = `${operation.kind} ${operation.id} of ${key} observed ${describeCell(cell)}`;
     if (cell === null || !cell.live) {
       const { cell: before } = known;
       if (before === null || this.#invariants.isErasable(key, before.created)) return;
-      throw new Violation(`${told}, but ${describeCell(before)} was observed before the call and was never erased`);
+      throw new Violation(
+        `${description}, but ${describeCell(before)} was observed before the call and was never erased`,
+      );
     }
     const version = versionOf(cell);
     if (isLower(version, known.version)) {
-      throw new Violation(`${told}, but version ${describeBallot(known.version)} was observed before the call`);
+      throw new Violation(`${description}, but version ${describeBallot(known.version)} was observed before the call`);
     }
     if (known.cell === null && !isLower(known.version, cell.created)) {
-      throw new Violation(`${told}, which was erased before the call`);
+      throw new Violation(`${description}, which was erased before the call`);
     }
     this.#checkCreator(key, cell);
   }
@@ -110,7 +112,7 @@ export class Histories {
     this.#creators.set(name, creator);
   }
 
-  #spread(key: Key, cell: Cell | null): void {
+  #recordObserved(key: Key, cell: Cell | null): void {
     const known = this.#known.get(key) ?? NOTHING_KNOWN;
     if (cell === null) {
       // A result without a cell has no version, so it cannot be ordered against the known version.

@@ -18,7 +18,7 @@ const changed = (before: Cell, id: number, b: Ballot): Cell =>
   makeCell({ live: true, value: [...(before.value as number[]), id], bind: null }, before, b);
 const erased = (before: Cell, b: Ballot): Cell => makeCell({ live: false, value: null, bind: null }, before, b);
 
-function judges(): { invariants: Invariants; histories: Histories } {
+function createCheckers(): { invariants: Invariants; histories: Histories } {
   const invariants = new Invariants();
   invariants.onConfig(first);
   return { invariants, histories: new Histories(invariants) };
@@ -34,14 +34,14 @@ describe('the check for monotonic reads', () => {
   const young = changed(old, 2, ballot(5));
 
   it('rejects an older version, and an empty result for a key that was never erased', () => {
-    const { histories } = judges();
+    const { histories } = createCheckers();
     observe(histories, 10, young);
     assert.throws(() => observe(histories, 11, old), Violation);
     assert.throws(() => observe(histories, 12, null), Violation);
   });
 
   it('accepts the same version, a newer version, and an older version for a call that began earlier', () => {
-    const { histories } = judges();
+    const { histories } = createCheckers();
     const early = histories.call('k', 9, 'read');
     observe(histories, 10, old);
     observe(histories, 11, old);
@@ -50,9 +50,9 @@ describe('the check for monotonic reads', () => {
   });
 
   it('rejects a read of an incarnation that was already observed as erased', () => {
-    const { histories, invariants } = judges();
+    const { histories, invariants } = createCheckers();
     observe(histories, 10, old);
-    for (const who of first.members) invariants.onObservation('k', old.created, who);
+    for (const observer of first.members) invariants.onObservation('k', old.created, observer);
     invariants.onEraseProposed('k', old.created, 1);
     observe(histories, 11, erased(old, ballot(7)));
     assert.throws(() => observe(histories, 12, old), Violation);
@@ -60,13 +60,13 @@ describe('the check for monotonic reads', () => {
   });
 
   it('rejects two creators of one incarnation', () => {
-    const { histories } = judges();
+    const { histories } = createCheckers();
     observe(histories, 10, old);
     assert.throws(() => observe(histories, 11, changed({ ...old, value: [8] }, 2, ballot(6))), Violation);
   });
 
   it('starts over after all members have lost their state', () => {
-    const { histories } = judges();
+    const { histories } = createCheckers();
     const put = histories.call('k', 1, 'put');
     histories.answer(put, [1], old);
     histories.endLoss(histories.beginLoss(['k']));
@@ -77,13 +77,13 @@ describe('the check for monotonic reads', () => {
 
 describe('the invariants', () => {
   it('reject an erase without the observations of a quorum', () => {
-    const { invariants } = judges();
+    const { invariants } = createCheckers();
     invariants.onObservation('k', ballot(2), member('a'));
     assert.throws(() => invariants.onEraseProposed('k', ballot(2), 1), Violation);
   });
 
   it('reject r complete members that all lack a chosen value', () => {
-    const { invariants } = judges();
+    const { invariants } = createCheckers();
     const [b, cell] = [ballot(1), created(1, ballot(1))];
     const entry: Entry = { ...NOTHING_HELD, promised: b, acceptedAt: b, cell, acceptedEpoch: 1, seen: null };
     invariants.onOffer('k', b, false, cell);
@@ -96,7 +96,7 @@ describe('the invariants', () => {
   });
 
   it('reject one ballot for two attempts, two cells for one ballot, and an acceptance without an offer', () => {
-    const { invariants } = judges();
+    const { invariants } = createCheckers();
     invariants.onBallot('k', ballot(1), 'x');
     assert.throws(() => invariants.onBallot('k', ballot(1), 'y'), Violation);
     invariants.onOffer('k', ballot(1), false, created(1, ballot(1)));
@@ -109,7 +109,7 @@ describe('the invariants', () => {
       cell,
       chosen: false,
       acceptedEpoch: 1,
-      floorBefore: ZERO,
+      lowWaterBefore: ZERO,
       seen: null,
     };
     assert.throws(() => invariants.onAccepted('k', entry, member('a')), Violation);
@@ -125,18 +125,18 @@ describe('the invariants', () => {
         cell,
         chosen: false,
         acceptedEpoch: 1,
-        floorBefore: ZERO,
+        lowWaterBefore: ZERO,
         seen: null,
       };
-      for (const who of first.members.slice(0, 2)) invariants.onAccepted('k', entry, who);
+      for (const observer of first.members.slice(0, 2)) invariants.onAccepted('k', entry, observer);
     };
     const one = created(1, ballot(1));
     const gone = erased(one, ballot(2));
-    const broken = judges().invariants;
+    const broken = createCheckers().invariants;
     choose(broken, one, ballot(1));
     choose(broken, created(2, ballot(3)), ballot(3));
     assert.throws(() => broken.finish(), Violation);
-    const sound = judges().invariants;
+    const sound = createCheckers().invariants;
     choose(sound, one, ballot(1));
     choose(sound, gone, ballot(2));
     sound.onForget('k', ballot(2));

@@ -49,9 +49,9 @@ export function findStaleVersion(
 
 /** The state of an acceptor before a step. */
 export interface Before {
-  readonly p: Ballot | null;
-  readonly ab: Ballot | null;
-  readonly floor: Ballot;
+  readonly promised: Ballot | null;
+  readonly acceptedAt: Ballot | null;
+  readonly lowWater: Ballot;
   readonly clock: number;
 }
 
@@ -70,7 +70,7 @@ export class Invariants {
   readonly #offered = new Map<string, Offered>();
   readonly #ballots = new Map<string, unknown>();
   readonly #observers = new Map<string, Set<string>>();
-  readonly #forgotten = new Map<Key, Ballot>();
+  readonly #purged = new Map<Key, Ballot>();
   /** The incarnations for which an erase has been proposed, as the key followed by the ballot. */
   readonly #erased = new Set<string>();
 
@@ -83,7 +83,7 @@ export class Invariants {
   checkCopies(config: Config, complete: readonly Acceptor[]): void {
     for (const [key, chosen] of this.#chosenByKey()) {
       const newest = chosen.at(-1) as Offered;
-      const isPurged = !isLower(this.#forgotten.get(key) ?? ZERO, newest.b);
+      const isPurged = !isLower(this.#purged.get(key) ?? ZERO, newest.b);
       if (isPurged || newest.b.epoch < config.resetEpoch) continue;
       const lacking = complete.filter(({ keys }) => !isAtLeast(keys.get(key), newest)).map(({ me }) => me.id);
       if (lacking.length < transferQuorum(config)) continue;
@@ -114,54 +114,60 @@ export class Invariants {
   }
 
   /** Checks that a quorum of the members of this epoch has observed the end of the lifetime that is being erased. */
-  onEraseProposed(key: Key, ver: Ballot, e: number): void {
-    const { members, size } = this.configAt(e);
-    const observers = this.#observers.get(`${key} ${describeBallot(ver)}`) ?? new Set();
+  onEraseProposed(key: Key, life: Ballot, epoch: number): void {
+    const { members, size } = this.configAt(epoch);
+    const observers = this.#observers.get(`${key} ${describeBallot(life)}`) ?? new Set();
     const count = members.filter(({ id }) => observers.has(id)).length;
     if (count < quorumSize(size))
       throw new Violation(`an erase of ${key} was proposed with only ${count} observations`);
-    this.#erased.add(`${key} ${describeBallot(ver)}`);
+    this.#erased.add(`${key} ${describeBallot(life)}`);
   }
 
   /** Whether an erase of this incarnation may have taken effect, or may still do so. */
-  isErasable(key: Key, ver: Ballot): boolean {
-    return this.#erased.has(`${key} ${describeBallot(ver)}`);
+  isErasable(key: Key, life: Ballot): boolean {
+    return this.#erased.has(`${key} ${describeBallot(life)}`);
   }
 
-  onObservation(key: Key, ver: Ballot, who: Member): void {
-    const name = `${key} ${describeBallot(ver)}`;
+  onObservation(key: Key, life: Ballot, member: Member): void {
+    const name = `${key} ${describeBallot(life)}`;
     const observers = this.#observers.get(name) ?? new Set();
-    this.#observers.set(name, observers.add(who.id));
+    this.#observers.set(name, observers.add(member.id));
   }
 
-  onForget(key: Key, g: Ballot): void {
-    const known = this.#forgotten.get(key);
-    if (known === undefined || isLower(known, g)) this.#forgotten.set(key, g);
+  onForget(key: Key, purgedAt: Ballot): void {
+    const known = this.#purged.get(key);
+    if (known === undefined || isLower(known, purgedAt)) this.#purged.set(key, purgedAt);
   }
 
   before(acceptor: Acceptor, key: Key): Before {
     const entry = acceptor.keys.get(key);
-    return { p: entry?.promised ?? null, ab: entry?.acceptedAt ?? null, floor: acceptor.floor, clock: acceptor.clock };
+    return {
+      promised: entry?.promised ?? null,
+      acceptedAt: entry?.acceptedAt ?? null,
+      lowWater: acceptor.lowWater,
+      clock: acceptor.clock,
+    };
   }
 
   after(acceptor: Acceptor, key: Key, before: Before): void {
     const entry = acceptor.keys.get(key);
-    if (isLower(acceptor.floor, before.floor))
+    if (isLower(acceptor.lowWater, before.lowWater))
       throw new Violation(`the low-water mark of ${acceptor.me.name} decreased`);
     if (acceptor.clock < before.clock) throw new Violation(`the clock of ${acceptor.me.name} decreased`);
     if (entry === undefined) return;
-    if (before.p !== null && isLower(entry.promised, before.p))
+    if (before.promised !== null && isLower(entry.promised, before.promised))
       throw new Violation(`the promised ballot of ${key} decreased`);
     if (isLower(entry.promised, entry.acceptedAt)) throw new Violation(`${key} was accepted above the promise`);
-    if (before.p === null && isLower(entry.promised, acceptor.floor))
+    if (before.promised === null && isLower(entry.promised, acceptor.lowWater))
       throw new Violation(`an entry for ${key} was created below the low-water mark`);
-    if (isZero(entry.acceptedAt) || (before.ab !== null && sameBallot(before.ab, entry.acceptedAt))) return;
-    const g = this.#forgotten.get(key);
+    if (isZero(entry.acceptedAt) || (before.acceptedAt !== null && sameBallot(before.acceptedAt, entry.acceptedAt)))
+      return;
+    const purgedAt = this.#purged.get(key);
     // A member that has not heard of the later epoch may still accept. That is harmless, because no proposer counts the
     // acceptance and no state transfer copies it.
-    if (g !== undefined && acceptor.epoch >= g.epoch && !isLower(g, entry.acceptedAt)) {
+    if (purgedAt !== undefined && acceptor.epoch >= purgedAt.epoch && !isLower(purgedAt, entry.acceptedAt)) {
       throw new Violation(
-        `${key} was accepted at ${describeBallot(entry.acceptedAt)}, although it was purged at ${describeBallot(g)}`,
+        `${key} was accepted at ${describeBallot(entry.acceptedAt)}, although it was purged at ${describeBallot(purgedAt)}`,
       );
     }
   }
@@ -169,12 +175,12 @@ export class Invariants {
   /** Checks that an acceptance also promises the next ballot (3.4), because the proposer relies on that promise. */
   onReply(acceptor: Acceptor, request: RegisterRequest, reply: RegisterReply): void {
     if (request.kind !== 'accept' || request.next === null || reply.kind !== 'accepted') return;
-    if (isLower(acceptor.keys.get(request.key)?.promised ?? acceptor.floor, request.next))
+    if (isLower(acceptor.keys.get(request.key)?.promised ?? acceptor.lowWater, request.next))
       throw new Violation(`${acceptor.me.name} accepted ${request.key} without promising the next ballot`);
   }
 
   /** Records an acceptance that has taken effect. For a durable member, that happens when the acceptance is synced. */
-  onAccepted(key: Key, entry: Entry, who: Member): void {
+  onAccepted(key: Key, entry: Entry, member: Member): void {
     if (isZero(entry.acceptedAt) || entry.acceptedEpoch === 0) return;
     const offered = this.#offered.get(offerName(key, entry.acceptedAt, entry.fast));
     const cell = entry.cell as Cell;
@@ -183,7 +189,7 @@ export class Invariants {
     }
     // An acceptance in a later epoch belongs to the quorum of another configuration, so it does not count.
     if (offered.isChosen || entry.acceptedEpoch !== entry.acceptedAt.epoch) return;
-    offered.accepted.add(who.id);
+    offered.accepted.add(member.id);
     const config = this.configAt(entry.acceptedEpoch);
     if (offered.accepted.size >= (offered.fast ? config.members.length : quorumSize(config.size)))
       offered.isChosen = true;
@@ -214,8 +220,8 @@ export class Invariants {
     const newest = historyOf(earlier.cell)[0];
     if (newest === undefined || historyOf(later.cell).some((h) => sameBallot(h, newest))) return;
     if (!isLower(later.cell.historyCut, newest)) return;
-    const g = this.#forgotten.get(key);
-    if (!earlier.cell.live && g !== undefined && !isLower(g, earlier.b)) return;
+    const purgedAt = this.#purged.get(key);
+    if (!earlier.cell.live && purgedAt !== undefined && !isLower(purgedAt, earlier.b)) return;
     if (this.configs.some((c) => isReset(c) && c.epoch > earlier.b.epoch && c.epoch <= later.b.epoch)) return;
     const [a, b] = [describeCell(earlier.cell), describeCell(later.cell)];
     throw new Violation(
@@ -223,9 +229,9 @@ export class Invariants {
     );
   }
 
-  configAt(e: number): Config {
-    const config = this.configs[e - 1];
-    if (config === undefined) throw new Violation(`no configuration was decided for epoch ${e}`);
+  configAt(epoch: number): Config {
+    const config = this.configs[epoch - 1];
+    if (config === undefined) throw new Violation(`no configuration was decided for epoch ${epoch}`);
     return config;
   }
 }

@@ -61,7 +61,7 @@ export function isLinearizable(history: readonly HistoryOperation[]): boolean {
     initial: null,
     apply: (operation, state) => explain(operation, state, seen),
     keyOf: (state) => (state === null ? '-' : state.join()),
-    tellsEffect: ({ kind }) => kind !== 'erase' && kind !== 'lost',
+    revealsEffect: ({ kind }) => kind !== 'erase' && kind !== 'lost',
   });
   return unexplained === null;
 }

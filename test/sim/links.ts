@@ -24,7 +24,7 @@ export class Links {
     this.refresh(a, b);
   }
 
-  mend(a: number, b: number): void {
+  repair(a: number, b: number): void {
     for (const link of [a * 64 + b, b * 64 + a]) this.#cut.set(link, Math.max(0, (this.#cut.get(link) ?? 0) - 1));
     this.refresh(a, b);
   }
@@ -55,7 +55,7 @@ export class Links {
         const directory = isUp ? other.directory : 0;
         if (node.peers[to] === directory) return;
         node.onPeer(to, directory);
-        node.tell(other);
+        node.sendConfig(other);
       });
     }
   }

@@ -15,7 +15,7 @@ import { describeList } from './cli/output.ts';
 import { readOptions, USAGE, UsageError } from './cli/options.ts';
 import { record, replay } from './cli/recording.ts';
 import { soak } from './cli/soak.ts';
-import { runVoid } from './cli/void.ts';
+import { runScenarios } from './cli/void.ts';
 import type { Control } from './controls/control.ts';
 import type { SimOptions } from './cli/options.ts';
 
@@ -24,14 +24,14 @@ async function main(args: readonly string[]): Promise<number> {
   if (command !== undefined) return command.run(args.slice(1));
   const isSoak = args[0] === 'soak';
   const options = readOptions(isSoak ? args.slice(1) : args);
-  if (options.help) return say(USAGE);
+  if (options.help) return print(USAGE);
   if (options.controls) return listControls(options);
   if (isSoak) return soak(chosen(options.name ?? 'all'), options);
   if (options.name === null) return list(options);
   const scenarios = chosen(options.name);
   switch (options.mode) {
     case 'void':
-      return runVoid(scenarios, options);
+      return runScenarios(scenarios, options);
     case 'record':
       return record(scenarios, options);
     case 'replay':
@@ -51,9 +51,11 @@ function chosen(name: string): ReturnType<typeof findScenarios> {
 }
 
 function list(options: SimOptions): number {
-  if (options.json) return say(JSON.stringify(SCENARIOS.map(({ name, about }) => ({ name, about }))));
+  if (options.json) return print(JSON.stringify(SCENARIOS.map(({ name, about }) => ({ name, about }))));
   const commands = COMMANDS.map(({ name, about }) => `${name}  ${about}`).join('\n');
-  return say([describeList(SCENARIOS), commands, 'For usage, run npm run sim -- --help.'].filter(Boolean).join('\n\n'));
+  return print(
+    [describeList(SCENARIOS), commands, 'For usage, run npm run sim -- --help.'].filter(Boolean).join('\n\n'),
+  );
 }
 
 function listControls(options: SimOptions): number {
@@ -69,9 +71,9 @@ function listControls(options: SimOptions): number {
       seeds,
       script: scriptFor(name)?.story ?? null,
     }));
-    return say(JSON.stringify(list));
+    return print(JSON.stringify(list));
   }
-  return say(controls.map(describeControl).join('\n'));
+  return print(controls.map(describeControl).join('\n'));
 }
 
 function describeControl({ name, rule, seeds }: Control): string {
@@ -81,7 +83,7 @@ function describeControl({ name, rule, seeds }: Control): string {
   return `${name.padEnd(26)} ${rule}\n${' '.repeat(27)}caught ${ways.join(', and ')}`;
 }
 
-function say(text: string): number {
+function print(text: string): number {
   console.log(text);
   return 0;
 }

@@ -18,7 +18,7 @@ type Reply = (term: unknown) => void;
 /** The table that a durable member has synced. */
 interface Store {
   readonly entries: Map<Key, Entry>;
-  floor: Ballot;
+  lowWater: Ballot;
 }
 
 export class SimulatedMember implements Progress {
@@ -29,7 +29,7 @@ export class SimulatedMember implements Progress {
   acceptor: Acceptor;
   syncedEpoch = 0;
   lostEpoch = 0;
-  #store: Store = { entries: new Map(), floor: ZERO };
+  #store: Store = { entries: new Map(), lowWater: ZERO };
   /** The records that wait for their sync, oldest first. */
   #unsynced: (() => void)[] = [];
   #transfer: Transfer | null = null;
@@ -62,22 +62,22 @@ export class SimulatedMember implements Progress {
     this.#preCopied.clear();
     const { config } = this.acceptor;
     const acceptor = this.#world.cores.createAcceptor(this.me, this.isDurable);
-    acceptor.floor = this.#store.floor;
-    acceptor.clock = acceptor.floor.round;
+    acceptor.lowWater = this.#store.lowWater;
+    acceptor.clock = acceptor.lowWater.round;
     for (const [key, entry] of this.#store.entries) {
       acceptor.keys.set(key, { ...entry, chosen: false, seen: null });
       acceptor.clock = Math.max(acceptor.clock, entry.promised.round);
     }
     this.acceptor = acceptor;
     if (config !== null) this.adopt(config);
-    this.#judgeAgain();
+    this.#observeAgain();
   }
 
   /** The member keeps its id and its configuration, and loses everything else (7.7). */
   loseTables(): void {
     if (!this.#world.isOff('lost-tables')) this.syncedEpoch = 0;
     if (!this.#world.isOff('lost-epoch')) this.lostEpoch = this.acceptor.epoch;
-    this.#store = { entries: new Map(), floor: ZERO };
+    this.#store = { entries: new Map(), lowWater: ZERO };
     this.restart();
   }
 
@@ -91,7 +91,7 @@ export class SimulatedMember implements Progress {
     this.#world.cores.adopt(this.acceptor, config, this.syncedEpoch);
     const hasSkipped = before !== null && config.epoch > before.epoch + 1;
     if (hasSkipped) this.#world.count('skipped epochs');
-    if (hasSkipped || config.size < (before?.size ?? 0)) this.#judgeAgain();
+    if (hasSkipped || config.size < (before?.size ?? 0)) this.#observeAgain();
     // After a restart of the cluster every member is a source, and a pre-copy is not a state to continue from.
     if (this.#world.cores.isReset(config)) for (const key of this.#preCopied.keys()) this.acceptor.keys.delete(key);
     this.#transfer?.cancel();
@@ -108,12 +108,12 @@ export class SimulatedMember implements Progress {
     const entry = acceptor.keys.get(key);
     const entries = entry === undefined ? [] : [[key, { ...entry }] as const];
     const version = `${id} ${this.#restarts} ${this.#changes.get(key) ?? 0}`;
-    return { id, syncedEpoch, floor: acceptor.floor, entries, version };
+    return { id, syncedEpoch, lowWater: acceptor.lowWater, entries, version };
   }
 
   #createTransfer(config: Config): Transfer | null {
     if (this.acceptor.isComplete) return null;
-    const seals = this.acceptor.place >= 0 && config.epoch > this.lostEpoch;
+    const seals = this.acceptor.memberIndex >= 0 && config.epoch > this.lostEpoch;
     if (!seals && (this.syncedEpoch > 0 || this.#node.random.chance(0.3))) return null;
     return new Transfer(this.#world, this.#node, {
       config,
@@ -131,8 +131,8 @@ export class SimulatedMember implements Progress {
     if (copied !== undefined && !isCurrent && !world.isOff('replace-keys')) this.acceptor.keys.delete(key);
     if (isSealed) this.#preCopied.delete(key);
     else this.#preCopied.set(key, versions);
-    const states = isCurrent ? pages.map(({ floor }) => ({ floor, entries: [] })) : pages;
-    for (const changed of world.cores.merge(this.acceptor, config, states, isCurrent ? [] : [key]))
+    const states = isCurrent ? pages.map(({ lowWater }) => ({ lowWater, entries: [] })) : pages;
+    for (const changed of world.cores.applyTransfer(this.acceptor, config, states, isCurrent ? [] : [key]))
       this.#onChanged(changed);
     if (isSealed && copied !== undefined) world.count(isCurrent ? 'pre-copies kept' : 'pre-copies replaced');
     if (this.acceptor.active) world.count('merges while voting');
@@ -144,22 +144,22 @@ export class SimulatedMember implements Progress {
     const { acceptor } = this;
     for (const sync of this.#unsynced.splice(0)) sync();
     const entries = new Map(Array.from(acceptor.keys, ([key, entry]) => [key, { ...entry }]));
-    this.#store = { entries, floor: acceptor.floor };
+    this.#store = { entries, lowWater: acceptor.lowWater };
     this.syncedEpoch = config.epoch;
     this.#world.cores.adopt(acceptor, config, this.syncedEpoch);
     this.#world.count('transfers');
     this.#world.trace(this.#node.index, 'is complete', config.epoch, () => `in epoch ${config.epoch}`);
     this.#world.membership.checkCopies();
-    this.#judgeAgain();
+    this.#observeAgain();
   }
 
   #onChanged(key: Key): void {
     this.#changes.set(key, (this.#changes.get(key) ?? 0) + 1);
   }
 
-  #judgeAgain(): void {
+  #observeAgain(): void {
     this.#world.cores.withdrawObservations(this.acceptor);
-    this.judge(({ bind }) => this.#node.isOver(bind));
+    this.observeMatching(({ bind }) => this.#node.isOver(bind));
   }
 
   #step(message: RegisterRequest, reply: Reply): void {
@@ -195,7 +195,7 @@ export class SimulatedMember implements Progress {
         break;
       case 'learned':
       case 'purged':
-        this.#judgeAll();
+        this.#observeKeyLifetimes();
         break;
     }
   }
@@ -207,7 +207,7 @@ export class SimulatedMember implements Progress {
     const sync = (): void => {
       if (record.kind === 'purged') {
         this.#store.entries.delete(record.key);
-        this.#store.floor = record.floor;
+        this.#store.lowWater = record.lowWater;
       } else if (entry !== null) {
         this.#store.entries.set(record.key, entry);
         this.#world.invariants.onAccepted(record.key, entry, this.me);
@@ -223,25 +223,25 @@ export class SimulatedMember implements Progress {
   }
 
   /** Schedules an observation of the lifetime's end for each live cell that matches, even if it was observed before. */
-  judge(onlyIf: (cell: NonNullable<Entry['cell']>) => boolean): void {
+  observeMatching(onlyIf: (cell: NonNullable<Entry['cell']>) => boolean): void {
     for (const [key, { cell }] of this.acceptor.keys) {
       if (cell !== null && cell.live && onlyIf(cell)) this.observeSoon(key, cell.created, 15);
     }
   }
 
-  #judgeAll(): void {
-    this.judge((cell) => cell.bind?.key != null && this.#node.isOver(cell.bind));
+  #observeKeyLifetimes(): void {
+    this.observeMatching((cell) => cell.bind?.key != null && this.#node.isOver(cell.bind));
   }
 
-  observeSoon(key: Key, ver: Ballot, mostMs: number): void {
+  observeSoon(key: Key, life: Ballot, maxMs: number): void {
     const { schedule, cores, invariants } = this.#world;
-    schedule.after(this.#node.random.between(0, mostMs), () => {
+    schedule.after(this.#node.random.between(0, maxMs), () => {
       if (this.#node.member !== this) return;
       const effects: AcceptorEffect[] = [];
-      cores.observe(this.acceptor, key, ver, effects);
+      cores.observe(this.acceptor, key, life, effects);
       if (effects.length > 0) {
-        this.#world.trace(this.#node.index, 'observes', ver.round, () => `the end of ${key}`);
-        invariants.onObservation(key, ver, this.me);
+        this.#world.trace(this.#node.index, 'observes', life.round, () => `the end of ${key}`);
+        invariants.onObservation(key, life, this.me);
       }
       for (const effect of effects) this.#perform(effect, null);
     });

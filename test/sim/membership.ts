@@ -105,7 +105,7 @@ export class Membership {
     if (up.length === 0) return;
     const proposer = this.#random.pick(up);
     proposer.learn(next);
-    for (const node of up) proposer.tell(node);
+    for (const node of up) proposer.sendConfig(node);
   }
 
   #canRecover(next: Config): boolean {

@@ -8,11 +8,11 @@
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 import type { Random } from '../../kv/tools/testing/random.ts';
-import type { Agenda } from '../../kv/tools/testing/agenda.ts';
+import type { EventQueue } from '../../kv/tools/testing/agenda.ts';
 
 export class Network {
   readonly #seed: number;
-  readonly #schedule: Agenda;
+  readonly #schedule: EventQueue;
   readonly #parameters: Parameters;
   readonly #streams: Map<number, Random> = new Map();
   /** The number of faults that block each link, indexed by `from * 64 + to`. */
@@ -20,7 +20,7 @@ export class Network {
   #isHealed = false;
   delivered = 0;
 
-  constructor(seed: number, schedule: Agenda, parameters: Parameters) {
+  constructor(seed: number, schedule: EventQueue, parameters: Parameters) {
     this.#seed = seed;
     this.#schedule = schedule;
     this.#parameters = parameters;
@@ -42,8 +42,8 @@ export class Network {
     if (isLost || (this.#broken.get(link) ?? 0) > 0) return;
     const copies = random.chance(duplication) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
-      const most = random.chance(straggling) ? stragglingMsMax : delayMsMax;
-      this.#deliverAfter(random.between(0.2, most), deliver);
+      const maxMs = random.chance(straggling) ? stragglingMsMax : delayMsMax;
+      this.#deliverAfter(random.between(0.2, maxMs), deliver);
     }
   }
 
@@ -52,7 +52,7 @@ export class Network {
     this.#broken.set(link, (this.#broken.get(link) ?? 0) + 1);
   }
 
-  mend(from: number, to: number): void {
+  repair(from: number, to: number): void {
     const link = from * 64 + to;
     this.#broken.set(link, Math.max(0, (this.#broken.get(link) ?? 0) - 1));
   }

@@ -23,9 +23,9 @@ const LIMITS: ProposerLimits = {
   backOffMsMax: 60,
   slowMsMin: 1,
   slowMsMax: 20,
-  idleMs: 20,
+  inactiveMs: 20,
   cachedKeysMax: 100,
-  forgets: false,
+  purges: false,
   deliversOnce: true,
   rereads: 0, // Repeated reads change no state. The cluster simulation covers them.
 };
@@ -84,7 +84,7 @@ export class SimulatedNode {
   }
 
   startOperation(operation: Operation): void {
-    this.#hearClock();
+    this.#syncClock();
     this.#propose((out) => this.#world.cores.startOperation(this.proposer, operation, this.nowMs, out));
   }
 
@@ -114,7 +114,7 @@ export class SimulatedNode {
     this.#dropProposer();
   }
 
-  comeBack(): void {
+  restart(): void {
     this.isUp = true;
     this.renewMember();
   }
@@ -134,7 +134,7 @@ export class SimulatedNode {
   #createProposer(): Proposer {
     const { cores, parameters } = this.#world;
     const deliversOnce = parameters.duplication === 0;
-    const limits = { ...LIMITS, forgets: parameters.forgets === 1, deliversOnce };
+    const limits = { ...LIMITS, purges: parameters.forgets === 1, deliversOnce };
     return cores.createProposer(this.#world.nextProposerId(), limits);
   }
 
@@ -142,11 +142,11 @@ export class SimulatedNode {
   onPeer(other: number, directory: number): void {
     this.peers[other] = directory;
     this.#refreshConnections();
-    this.member.judge(({ bind }) => bind !== null && this.#concernsNode(bind, other));
+    this.member.observeMatching(({ bind }) => bind !== null && this.#concernsNode(bind, other));
   }
 
   onPidEnded(pid: Pid): void {
-    this.member.judge(({ bind }) => bind !== null && bind.pid !== null && bind.pid.key === pid.key);
+    this.member.observeMatching(({ bind }) => bind !== null && bind.pid !== null && bind.pid.key === pid.key);
   }
 
   #concernsNode(bind: Bind, other: number): boolean {
@@ -157,13 +157,13 @@ export class SimulatedNode {
   /** Whether the lifetime has ended from this node's point of view. */
   isOver(bind: Bind | null): boolean {
     if (bind === null) return false;
-    if (bind.pid !== null && (this.#world.hasEnded(bind.pid) || this.#isCutFrom(bind.pid.node))) return true;
-    if (bind.node !== null && this.#isCutFrom(bind.node)) return true;
+    if (bind.pid !== null && (this.#world.hasEnded(bind.pid) || this.#isDisconnectedFrom(bind.pid.node))) return true;
+    if (bind.node !== null && this.#isDisconnectedFrom(bind.node)) return true;
     if (bind.until !== null && this.systemMs >= bind.until) return true;
     return bind.key !== null && isIncarnationGone(this.member.acceptor, bind.key.key, bind.key.created);
   }
 
-  #isCutFrom(name: string): boolean {
+  #isDisconnectedFrom(name: string): boolean {
     const other = this.#world.indexOf(name);
     return other !== this.index && this.peers[other] === 0;
   }
@@ -176,10 +176,10 @@ export class SimulatedNode {
   }
 
   /** Sends its configuration to another node, which answers with its own if that is newer. */
-  tell(other: SimulatedNode): void {
+  sendConfig(other: SimulatedNode): void {
     const { config } = this.member.acceptor;
     this.send(other, () => {
-      if (other.member.acceptor.epoch > (config?.epoch ?? 0)) other.tell(this);
+      if (other.member.acceptor.epoch > (config?.epoch ?? 0)) other.sendConfig(this);
       else if (config !== null) other.learn(config);
     });
   }
@@ -218,16 +218,19 @@ export class SimulatedNode {
     }
   }
 
-  eraseSoon(key: Key, ver: Ballot): void {
+  eraseSoon(key: Key, life: Ballot): void {
     const { schedule, cores } = this.#world;
-    const { config, place } = this.member.acceptor;
+    const { config, memberIndex: place } = this.member.acceptor;
     if (config === null) return;
     schedule.after(cores.eraseDelayMs(config, place, key, this.random.unit()), () => {
       const cell = this.member.acceptor.keys.get(key)?.cell;
-      if (!this.isUp || cell === undefined || cell === null || !cell.live || !sameBallot(cell.created, ver)) return;
+      if (!this.isUp || cell === undefined || cell === null || !cell.live || !sameBallot(cell.created, life)) return;
       this.#world.onErase(key, (cell.value as readonly number[])[0] as number);
       const settings = this.#backgroundSettings();
-      this.#background(`erase ${key} ${ver.epoch}.${ver.round}.${ver.proposer}`, cores.createErase(key, ver, settings));
+      this.#background(
+        `erase ${key} ${life.epoch}.${life.round}.${life.proposer}`,
+        cores.createErase(key, life, settings),
+      );
     });
   }
 
@@ -254,7 +257,7 @@ export class SimulatedNode {
   #gossip(): void {
     this.#world.schedule.after(GOSSIP_MS * this.random.between(0.5, 1), () => this.#gossip());
     if (!this.isUp) return;
-    this.tell(this.random.pick(this.#world.nodes));
+    this.sendConfig(this.random.pick(this.#world.nodes));
     this.member.resumeTransfer();
   }
 
@@ -277,7 +280,7 @@ export class SimulatedNode {
     this.startOperation(operation);
   }
 
-  #hearClock(): void {
+  #syncClock(): void {
     if (this.#world.parameters.sharedClock === 1) {
       this.#world.cores.stepClock(this.proposer, this.member.acceptor.clock);
     }
@@ -286,11 +289,11 @@ export class SimulatedNode {
   #propose(step: (out: ProposerEffect[]) => void): void {
     const out: ProposerEffect[] = [];
     step(out);
-    for (const effect of out) this.#carryOut(effect);
+    for (const effect of out) this.#perform(effect);
     this.#tick();
   }
 
-  #carryOut(effect: ProposerEffect): void {
+  #perform(effect: ProposerEffect): void {
     const config = this.proposer.config;
     switch (effect.kind) {
       case 'send':

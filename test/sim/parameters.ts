@@ -177,7 +177,7 @@ function rounded(value: number): number {
 }
 
 /** Whether the parameters describe a valid run. Shrinking also tries invalid combinations. */
-export function isSensible(p: Parameters): boolean {
+export function isValid(p: Parameters): boolean {
   const quorum = Math.floor(p.members / 2) + 1;
   return (
     p.members >= 1 &&
@@ -195,6 +195,6 @@ export function isSensible(p: Parameters): boolean {
 /** Lists the cluster size and the parameters that differ from the defaults. */
 export function describeParameters(parameters: Parameters): string {
   const names = Object.keys(CALM) as (keyof Parameters)[];
-  const told = names.filter((name) => name === 'members' || parameters[name] !== CALM[name]);
-  return told.map((name) => `${name} ${parameters[name]}`).join(', ');
+  const shown = names.filter((name) => name === 'members' || parameters[name] !== CALM[name]);
+  return shown.map((name) => `${name} ${parameters[name]}`).join(', ');
 }

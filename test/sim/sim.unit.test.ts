@@ -5,7 +5,7 @@ import { CONTROLS } from './controls/index.ts';
 import { loadCores } from './cores.ts';
 import { isLinearizable } from './linearizable.ts';
 import { CORE_SCENARIOS } from './core-scenarios.ts';
-import { readKnownSeeds } from './cli/known.ts';
+import { readRegressionSeeds } from './cli/known.ts';
 import { scriptFor } from './directed/index.ts';
 import { findScenarios } from './scenarios.ts';
 import { firstViolation } from './whole-nodes.ts';
@@ -46,7 +46,7 @@ describe('the simulation of the cores', () => {
 
   it('passes the regression seeds in seeds.txt', async () => {
     // The seeds of cluster scenarios are slow, so only the soak tier runs them.
-    const known = readKnownSeeds().filter(({ scenario }) => isSoak || !scenario.startsWith('cluster/'));
+    const known = readRegressionSeeds().filter(({ scenario }) => isSoak || !scenario.startsWith('cluster/'));
     assert.ok(known.length > 0);
     for (const { scenario, seed, knobs } of known) {
       const report = await scenarioNamed(scenario).run(seed, { print: null, knobs });

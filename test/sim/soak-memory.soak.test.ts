@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { heapKept } from '../kit/heap.ts';
+import { retainedHeap } from '../kit/heap.ts';
 import { SlowWorld } from '../kv/kit/slow-world.ts';
 
 const MOMENTS: Readonly<Record<string, (world: SlowWorld) => Promise<unknown>>> = {
@@ -28,7 +28,7 @@ for (const [moment, reach] of Object.entries(MOMENTS))
       worlds.push(new WeakRef(world));
     }
     await setImmediate();
-    heapKept();
+    retainedHeap();
     // Code that was loaded once may still refer to the first world, and this stack may refer to the last.
     assert.equal(worlds.slice(1, -1).filter((world) => world.deref() !== undefined).length, 0);
   });

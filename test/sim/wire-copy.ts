@@ -11,7 +11,7 @@ import type { Pid } from '../../runtime/term/pid.ts';
 
 export function encodeRequest(from: Pid, message: RegisterRequest): unknown {
   const bytes = fieldsOf((writer) => pushRequest(writer, withCell(message, encoded)));
-  return requestTerm(from, { seal: 0, ticket: 0 }, message.epoch, message.ballot.proposer, bytes);
+  return requestTerm(from, { recipientId: 0, nonce: 0 }, message.epoch, message.ballot.proposer, bytes);
 }
 
 export function encodeReply(message: RegisterReply): unknown {

@@ -28,7 +28,7 @@ export class Workload {
   readonly #world: World;
   readonly #open: Map<Operation, Pending> = new Map();
   /** The number of operations that are scheduled but have not started. */
-  #ahead = 0;
+  #scheduled = 0;
   #closing = 0;
 
   constructor(world: World) {
@@ -50,7 +50,7 @@ export class Workload {
   }
 
   get isDone(): boolean {
-    return this.#ahead === 0 && this.#open.size === 0;
+    return this.#scheduled === 0 && this.#open.size === 0;
   }
 
   /** Reads every key on every node. */
@@ -92,9 +92,9 @@ export class Workload {
   }
 
   #later(delayMs: number, run: () => void): void {
-    this.#ahead += 1;
+    this.#scheduled += 1;
     this.#world.schedule.after(delayMs, () => {
-      this.#ahead -= 1;
+      this.#scheduled -= 1;
       run();
     });
   }

@@ -21,7 +21,7 @@ import { SimulatedNode } from './node.ts';
 import { Owners } from './owners.ts';
 import { describeParameters, type Parameters } from './parameters.ts';
 import { streamOf } from '../../kv/tools/testing/random.ts';
-import { Agenda } from '../../kv/tools/testing/agenda.ts';
+import { EventQueue } from '../../kv/tools/testing/agenda.ts';
 import { Workload } from './workload.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';
@@ -48,7 +48,7 @@ export class World {
   readonly cores: Cores;
   readonly seed: number;
   readonly parameters: Parameters;
-  readonly schedule: Agenda = new Agenda();
+  readonly schedule: EventQueue = new EventQueue();
   readonly network: Network;
   readonly invariants: Invariants = new Invariants();
   readonly histories: Histories;
@@ -220,8 +220,8 @@ export class World {
     this.#runUntil(untilMs, isDone, () => this.#workload.describeOpen());
     this.#runUntil(
       untilMs,
-      () => this.#leftovers().length === 0,
-      () => `keys that were not erased or purged: ${this.#leftovers().join(', ')}`,
+      () => this.#findUnpurged().length === 0,
+      () => `keys that were not erased or purged: ${this.#findUnpurged().join(', ')}`,
     );
   }
 
@@ -229,7 +229,7 @@ export class World {
    * Lists the keys that should have been erased or purged. It uses the choice among all members, because a member that
    * missed the last write of a key may keep an older cell.
    */
-  #leftovers(): string[] {
+  #findUnpurged(): string[] {
     const cells = this.#chosenCells();
     const left: string[] = [];
     for (const [key, cell] of cells) {

@@ -10,25 +10,25 @@ import { until } from '../kit/wait.ts';
 import { PlacedBlocker, PlacedEcho, PlacedExtra, PlacedStubborn } from './placed-counter.ts';
 
 const node = await LocalNode.start({ threads: 1, logger: false });
-const folder = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
+const directory = mkdtempSync(join(tmpdir(), 'quorate-threads-'));
 after(async () => {
   await node.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 const placed = new URL('placed-counter.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 20_000 };
+const TIMEOUT = { timeoutMs: 20_000 };
 
 test('a start and a call get their replies before handleContinue blocks the thread', () =>
   node.run(async () => {
-    const [first, second] = [join(folder, 'first'), join(folder, 'second')];
+    const [first, second] = [join(directory, 'first'), join(directory, 'second')];
     const started = PlacedBlocker.start({ file: first }, { thread: 1 });
     try {
       let isStarted = false;
       void started.then(() => (isStarted = true));
       await until(() => isStarted);
       writeFileSync(first, '');
-      assert.equal(await PlacedBlocker.call(await started, second, PATIENCE), 'ok');
+      assert.equal(await PlacedBlocker.call(await started, second, TIMEOUT), 'ok');
     } finally {
       for (const file of [first, second]) writeFileSync(file, '');
     }
@@ -37,7 +37,7 @@ test('a start and a call get their replies before handleContinue blocks the thre
 
 test('a start that times out leaves nothing in the mailbox', () =>
   node.run(async (self) => {
-    const file = join(folder, 'late');
+    const file = join(directory, 'late');
     // After the timeout, the link is removed before the child is killed.
     const started = PlacedBlocker.startLink({ file, isInit: true }, { thread: 1, timeoutMs: 200 });
     await until(() => self.processInfo().links.length === 1);
@@ -61,7 +61,7 @@ test('messages from an isolated process arrive even if the process never yields'
   node.run(async (self) => {
     const pid = await self.spawn(placed, 'sendAndLoop', [self.pid], { isolated: true });
     try {
-      assert.deepEqual([await self.receive(PATIENCE), await self.receive(PATIENCE)], ['one', 'two']);
+      assert.deepEqual([await self.receive(TIMEOUT), await self.receive(TIMEOUT)], ['one', 'two']);
     } finally {
       self.exit(pid, Exit.kill);
     }
@@ -71,8 +71,8 @@ test('a message that a process sends before it exits its thread arrives before t
   node.run(async (self) => {
     for (const place of [{ isolated: true }, { thread: 1 }]) {
       await self.spawnMonitor(placed, 'sendAndExit', [self.pid], place);
-      assert.equal(await self.receive(PATIENCE), 'last');
-      await self.receive(PATIENCE);
+      assert.equal(await self.receive(TIMEOUT), 'last');
+      await self.receive(TIMEOUT);
     }
   }));
 
@@ -92,26 +92,26 @@ test('killing a tree reaches every descendant when there are many children on a 
   const application = await Application.start(tree, { signals: [], logger: false });
   await node.spawn(placed, 'slowThreadWhileRegistered', ['stubborn'], { thread: 1 });
   assert.deepEqual((await application.stop()).killed, ['wide']);
-  await node.run((self) => self.receive(isDown(self.monitor('stubborn')), PATIENCE));
+  await node.run((self) => self.receive(isDown(self.monitor('stubborn')), TIMEOUT));
 });
 
 test('a dynamic child on a blocked thread does not extend the shutdown timeout of its siblings', () =>
   node.run(async (self) => {
-    const [file, tree] = [join(folder, 'sibling'), await DynamicSupervisor.startLink()];
+    const [file, tree] = [join(directory, 'sibling'), await DynamicSupervisor.startLink()];
     const start = (own: Self): Pid => own.spawnLink((child) => child.receive(() => false), { trapExit: true });
     await DynamicSupervisor.startChild(tree, PlacedBlocker.childSpec({ file }, { thread: 1, shutdown: 1 }));
     const isGone = isDown(
       self.monitor((await DynamicSupervisor.startChild(tree, { id: 'near', start, shutdown: 2 })) as Pid),
     );
     const stopped = DynamicSupervisor.stop(tree);
-    const down = await self.receive(isGone, PATIENCE).finally(() => writeFileSync(file, ''));
+    const down = await self.receive(isGone, TIMEOUT).finally(() => writeFileSync(file, ''));
     assert.equal(down.reason, Exit.killed);
     await stopped;
   }));
 
 test('a concurrent receive does not get the late acknowledgment of a start that timed out', () =>
   node.run(async (self) => {
-    const file = join(folder, 'late beside');
+    const file = join(directory, 'late beside');
     const mail = self.receive();
     const start = PlacedBlocker.startLink({ file, isInit: true }, { thread: 1, timeoutMs: 500 });
     for (const links of [1, 0]) await until(() => self.processInfo().links.length === links);
@@ -125,7 +125,7 @@ test('a stop that times out immediately still stops the server', () =>
   node.run(async (self) => {
     const { pid, ref } = await PlacedEcho.startMonitor(0, { thread: 1 });
     await assert.rejects(GenServer.stop(pid, undefined, { timeoutMs: 0 }), { code: 'timeout' });
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.normal);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.normal);
   }));
 
 test('a stop that times out leaves no helper process waiting for the unresponsive server', () =>

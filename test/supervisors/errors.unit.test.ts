@@ -138,7 +138,7 @@ test('a supervisor explains an invalid child spec, flag or init result in its er
     [{ children: [], strategy: 'simpleOneForOne' }, /must have exactly one child spec/],
     [[child], /result of its init, must be \{ children: \[...\] \}, not \[/],
   ];
-  for (const [given, words] of cases) await assert.rejects(Supervisor.startLink(given as never), words);
+  for (const [given, message] of cases) await assert.rejects(Supervisor.startLink(given as never), message);
 });
 
 test('a failed start keeps its cause and message when the child id cannot be sent', async () => {
@@ -150,14 +150,14 @@ test('a failed start keeps its cause and message when the child id cannot be sen
 });
 
 test('an invalid last argument of Next.ok appears in the error as it was given', async () => {
-  for (const [after, words] of [
+  for (const [after, message] of [
     [500, /500\).*optional last argument is/],
     [{ timeout: 5 }, /timeout: 5/],
   ] as const) {
     class Hasty extends GenServer {
       override init = () => Next.ok(0, after as never);
     }
-    await assert.rejects(Hasty.start(), words);
+    await assert.rejects(Hasty.start(), message);
   }
 });
 

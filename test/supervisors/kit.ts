@@ -65,7 +65,7 @@ export function createLog(): Log {
 }
 
 /** Returns the message of the error in the exit reason `{Error, Stack}` of a crashed process. */
-export function crashName(reason: unknown): string | undefined {
+export function crashMessage(reason: unknown): string | undefined {
   const [why] = isTagged(reason, (reason as readonly unknown[])[0], 2) ? (reason as readonly unknown[]) : [];
   return why instanceof Error ? why.message : undefined;
 }

@@ -23,7 +23,7 @@ export async function assertLinear(count: number, work: (count: number) => Promi
  * Compares the work at sizes `count` and `8 * count`, for work whose overhead would hide the effect of doubling. The
  * ratio is 8 for linear work and up to 64 for quadratic work.
  */
-export async function assertLinearFar(count: number, work: (count: number) => Promise<void>): Promise<void> {
+export async function assertLinear8x(count: number, work: (count: number) => Promise<void>): Promise<void> {
   let [few, many] = [Infinity, Infinity];
   for (let round = 0; round < 3; round++) {
     for (let i = 0; i < 2; i++) few = Math.min(few, await timeOf(() => work(count)));

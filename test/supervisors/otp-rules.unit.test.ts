@@ -33,7 +33,7 @@ import type {
 } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
 
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 const node = createTestNode();
 
@@ -57,14 +57,14 @@ for (const restart of ['temporary', 'transient'] as const) {
     node.run(async (self) => {
       const [any, one] = await startTwo('anySignificant', restart);
       self.send(one, Exit.normal);
-      assert.equal((await self.receive(isExit(any), PATIENCE)).reason, Exit.shutdown);
+      assert.equal((await self.receive(isExit(any), TIMEOUT)).reason, Exit.shutdown);
 
       const [all, first, second] = await startTwo('allSignificant', restart);
       self.send(first, Exit.normal);
-      await self.receive(isDown(self.monitor(first)), PATIENCE);
+      await self.receive(isDown(self.monitor(first)), TIMEOUT);
       assert.equal((await Supervisor.countChildren(all)).active, 1);
       self.send(second, Exit.normal);
-      assert.equal((await self.receive(isExit(all), PATIENCE)).reason, Exit.shutdown);
+      assert.equal((await self.receive(isExit(all), TIMEOUT)).reason, Exit.shutdown);
     }));
 }
 
@@ -82,7 +82,7 @@ test('a significant child whose restart failed and then returned ignore does not
     self.exit(pids[0] as Pid, Exit.kill);
     while (starts.length > 0) await Supervisor.countChildren(tree);
     self.exit(pids[1] as Pid, Exit.shutdown);
-    assert.equal((await self.receive(isExit(tree), PATIENCE)).reason, Exit.shutdown);
+    assert.equal((await self.receive(isExit(tree), TIMEOUT)).reason, Exit.shutdown);
   }));
 
 test('restarting or terminating a significant dynamic child does not shut down its supervisor', () =>
@@ -90,7 +90,7 @@ test('restarting or terminating a significant dynamic child does not shut down i
     const [tree, first, second] = await startTwo('anySignificant', 'transient');
     const monitor = self.monitor(first);
     self.send(first, 'crash');
-    await self.receive(isDown(monitor), PATIENCE);
+    await self.receive(isDown(monitor), TIMEOUT);
     assert.equal((await Supervisor.countChildren(tree)).active, 2);
     await Supervisor.terminateChild(tree, second);
     assert.equal((await Supervisor.countChildren(tree)).active, 1);
@@ -160,13 +160,13 @@ test('an unlinked server is its own parent, so only an EXIT from its own pid sto
       if (isSuspended) await suspend(alone);
       const monitor = self.monitor(alone);
       self.send(alone, tuple(EXIT, alone, 'y'));
-      assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, 'y');
+      assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, 'y');
     }
     const linked = await Listener.startLink();
     self.send(linked, tuple(EXIT, linked, 'x'));
     assert.equal(((await getState(linked)) as unknown[]).length, 1);
     self.send(linked, tuple(EXIT, self.pid, 'y'));
-    assert.equal((await self.receive(isExit(linked), PATIENCE)).reason, 'y');
+    assert.equal((await self.receive(isExit(linked), TIMEOUT)).reason, 'y');
   }));
 
 test('startMonitor makes the caller the parent of the server without linking them', () =>
@@ -175,7 +175,7 @@ test('startMonitor makes the caller the parent of the server without linking the
     assert.ok((await getStatus(pid)).parent.equals(self.pid));
     assert.deepEqual(self.processInfo().links, []);
     self.send(pid, tuple(atom('EXIT'), self.pid, 'y'));
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, 'y');
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, 'y');
   }));
 
 class Clock extends GenStateMachine<string, readonly unknown[], Call<'told', unknown>> {

@@ -7,9 +7,9 @@ import { freePort } from '../kit/ports.ts';
 import { Fragile } from './fragile-server.ts';
 import { errorWith } from '../kit/errors.ts';
 
-const PATIENCE = { timeout: 60_000 };
+const TIMEOUT = { timeout: 60_000 };
 
-test('a stream whose process is killed rejects, and closes its source', PATIENCE, async (t) => {
+test('a stream whose process is killed rejects, and closes its source', TIMEOUT, async (t) => {
   const node = await LocalNode.start({ threads: 0 });
   t.after(() => node.stop());
   const source = (async function* () {
@@ -22,7 +22,7 @@ test('a stream whose process is killed rejects, and closes its source', PATIENCE
   assert.equal((await source.next()).done, true);
 });
 
-test('a pending read of a stream does not reject when its node stops', PATIENCE, async () => {
+test('a pending read of a stream does not reject when its node stops', TIMEOUT, async () => {
   const node = await LocalNode.start({ threads: 0 });
   const next = Task.asyncStream([1], (_, task) => task.receive()).next();
   await new Promise(setImmediate);
@@ -33,7 +33,7 @@ test('a pending read of a stream does not reject when its node stops', PATIENCE,
 for (const threads of [0, 2])
   test(
     `a peer can read the state of a server but cannot replace it, with ${threads} worker threads`,
-    PATIENCE,
+    TIMEOUT,
     async (t) => {
       const options = { cookie: 'far', epmd: { port: await freePort() } };
       const own = await LocalNode.start({ ...options, name: 'own@127.0.0.1', threads });

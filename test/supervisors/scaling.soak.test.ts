@@ -27,10 +27,10 @@ import {
   type InitResult,
 } from '../../supervisors/index.ts';
 import { checkChildSpecs } from '../../supervisors/start/child-spec.ts';
-import { heapKept } from '../kit/heap.ts';
+import { retainedHeap } from '../kit/heap.ts';
 import { until } from '../kit/wait.ts';
 import { createTestNode } from './kit.ts';
-import { assertLinear, assertLinearFar } from './linear.ts';
+import { assertLinear, assertLinear8x } from './linear.ts';
 import { errorWith } from '../kit/errors.ts';
 
 const node = createTestNode();
@@ -39,7 +39,7 @@ const waiting = (self: Self, count: number): Pid[] =>
   Array.from({ length: count }, () => self.spawn((own) => own.receive()));
 
 /** Kills the processes. A server has handled their exits by the time it replies to the next call. */
-function endAll(self: Self, pids: readonly Pid[]): void {
+function killAll(self: Self, pids: readonly Pid[]): void {
   for (const pid of pids) self.exit(pid, Exit.kill);
 }
 
@@ -49,7 +49,7 @@ test('processes that are each in their own group join and exit in linear time', 
       await Pg.startLink();
       const pids = waiting(self, count);
       for (const [i, pid] of pids.entries()) await Pg.join(i, pid);
-      endAll(self, pids);
+      killAll(self, pids);
       assert.deepEqual(await Pg.whichGroups(), []);
       await Pg.stop();
     }),
@@ -68,7 +68,7 @@ test('processes register under one duplicate key and exit in linear time', () =>
       );
       for (let i = 0; i < count; i++) await self.receive();
       assert.equal(await Registry.count('subscribers'), count);
-      endAll(self, pids);
+      killAll(self, pids);
       await Registry.stop('subscribers');
     }),
   ));
@@ -101,18 +101,23 @@ const MANY = 200;
  * Queues a sentinel message behind the messages that `fill` causes, and asserts that the supervisor does not inspect
  * the sentinel once for each of them.
  */
-async function assertNoSearch<T>(self: Self, supervisor: Pid, fill: () => Promise<T>, behind?: () => void): Promise<T> {
+async function assertNoMailboxScan<T>(
+  self: Self,
+  supervisor: Pid,
+  fill: () => Promise<T>,
+  behind?: () => void,
+): Promise<T> {
   const process = innerOf(self).scheduler.find(supervisor);
   assert.ok(process !== undefined);
   await suspend(supervisor, { self });
   const done = fill();
   await until(() => process.mailCount >= MANY, "the supervisor's mailbox to fill");
-  let looks = 0;
-  process.deliver(new Proxy({}, { getPrototypeOf: () => (looks++, Object.prototype) }));
+  let reads = 0;
+  process.deliver(new Proxy({}, { getPrototypeOf: () => (reads++, Object.prototype) }));
   behind?.();
   await resume(supervisor, { self });
   await Supervisor.countChildren(supervisor, { self });
-  assert.ok(looks < MANY / 2, `the sentinel was inspected ${looks} times`);
+  assert.ok(reads < MANY / 2, `the sentinel was inspected ${reads} times`);
   return done;
 }
 
@@ -120,7 +125,7 @@ test('a supervisor does not scan its mailbox for each of many concurrent start a
   node.run(async (self) => {
     const supervisor = await DynamicSupervisor.startLink({}, { self });
     const ask = <T>(one: (i: number) => Promise<T>): Promise<T[]> =>
-      assertNoSearch(self, supervisor, () => Promise.all(upTo(MANY).map((i) => node.run(() => one(i)))));
+      assertNoMailboxScan(self, supervisor, () => Promise.all(upTo(MANY).map((i) => node.run(() => one(i)))));
     await ask(() => DynamicSupervisor.startChild(supervisor, Idle.childSpec(true)));
     const pids = await ask(() => DynamicSupervisor.startChild(supervisor, Idle.childSpec(false)));
     await ask((i) => DynamicSupervisor.terminateChild(supervisor, pids[i] as Pid));
@@ -134,7 +139,7 @@ test('a supervisor does not scan its mailbox for each request to terminate a chi
     const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
     const ask = (): Promise<unknown> =>
       Promise.all(upTo(MANY).map((id) => node.run(() => Supervisor.terminateChild(supervisor, id))));
-    await assertNoSearch(self, supervisor, ask, () => endAll(self, pids));
+    await assertNoMailboxScan(self, supervisor, ask, () => killAll(self, pids));
     assert.equal((await Supervisor.countChildren(supervisor)).active, 0);
     await Supervisor.stop(supervisor);
   }));
@@ -143,18 +148,18 @@ test('waiting for a reply does not scan messages that arrived before the request
   node.run(async (self) => {
     await Pg.startLink();
     const supervisor = await DynamicSupervisor.startLink({}, { self });
-    let looks = 0;
+    let reads = 0;
     // The sentinel is an array, as every kind of reply is.
-    const watched = new Proxy(tuple(1, 2), { get: (...args) => (looks++, Reflect.get(...args) as unknown) });
+    const watched = new Proxy(tuple(1, 2), { get: (...args) => (reads++, Reflect.get(...args) as unknown) });
     innerOf(self).scheduler.find(self.pid)?.deliver(watched);
-    looks = 0;
+    reads = 0;
     const [early, late] = [Task.async(() => 1), Task.async(() => 2)];
     assert.deepEqual([await Task.await(late), await Task.await(early)], [2, 1]);
     assert.deepEqual(await Task.awaitMany([Task.async(() => 3), Task.async(() => 4)].reverse()), [4, 3]);
     const id = GenServer.sendRequest(supervisor, atom('which_children'));
     assert.deepEqual(await GenServer.receiveResponse(id), { kind: 'reply', reply: [] });
     await Pg.demonitor((await Pg.monitor('group')).ref);
-    assert.equal(looks, 0);
+    assert.equal(reads, 0);
     await Supervisor.stop(supervisor);
     await Pg.stop();
   }));
@@ -162,7 +167,7 @@ test('waiting for a reply does not scan messages that arrived before the request
 test('a task handle does not retain the messages that were in the mailbox when the task started', () =>
   node.run(async (self) => {
     const tasks: Task[] = [];
-    const before = heapKept();
+    const before = retainedHeap();
     for (let i = 0; i < 20; i++) {
       self.send(self.pid, new Array<number>(250_000).fill(i));
       tasks.push(Task.async(() => i));
@@ -170,7 +175,7 @@ test('a task handle does not retain the messages that were in the mailbox when t
       while (self.messageQueueLen > 0) await self.receive();
     }
     await setImmediate(); // The target of a WeakRef stays alive until the end of the turn.
-    assert.ok(heapKept() - before < 10_000_000, `${tasks.length} tasks retain old messages`);
+    assert.ok(retainedHeap() - before < 10_000_000, `${tasks.length} tasks retain old messages`);
   }));
 
 test('task results are found both before and after an unrelated message', () =>
@@ -187,7 +192,7 @@ test('a supervisor does not scan its mailbox for each child when all children ex
     const children = upTo(MANY).map((id) => Idle.childSpec(false, { id }));
     const supervisor = await Supervisor.startLink({ intensity: MANY, children }, { self });
     const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
-    await assertNoSearch(self, supervisor, async () => endAll(self, pids));
+    await assertNoMailboxScan(self, supervisor, async () => killAll(self, pids));
     assert.equal((await Supervisor.countChildren(supervisor)).active, MANY);
     await Supervisor.stop(supervisor);
   }));
@@ -197,8 +202,8 @@ test('a oneForAll restart does not scan the mailbox for each child that has alre
     const children = upTo(2 * MANY).map((id) => Idle.childSpec(false, { id, shutdown: 'brutalKill' }));
     const supervisor = await Supervisor.startLink({ strategy: 'oneForAll', children }, { self });
     const pids = (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid);
-    const rest = (): void => endAll(self, pids.slice(MANY));
-    await assertNoSearch(self, supervisor, async () => endAll(self, pids.slice(0, MANY)), rest);
+    const rest = (): void => killAll(self, pids.slice(MANY));
+    await assertNoMailboxScan(self, supervisor, async () => killAll(self, pids.slice(0, MANY)), rest);
     assert.equal((await Supervisor.countChildren(supervisor)).active, 2 * MANY);
     await Supervisor.stop(supervisor);
   }));
@@ -217,7 +222,7 @@ test('messages after a mailbox mark are found even if the message at the mark ha
   }));
 
 test('a dynamic supervisor stops children with different shutdown timeouts in linear time', () =>
-  assertLinearFar(2500, (count) =>
+  assertLinear8x(2500, (count) =>
     node.run(async (self) => {
       const supervisor = await DynamicSupervisor.startLink({}, { self });
       const start = (own: Self): Pid => own.spawnLink((child) => child.receive());
@@ -228,7 +233,7 @@ test('a dynamic supervisor stops children with different shutdown timeouts in li
   ));
 
 test('a supervisor handles the exits of all its significant children in linear time', () =>
-  assertLinearFar(4000, (count) =>
+  assertLinear8x(4000, (count) =>
     node.run(async (self) => {
       const pids: Pid[] = [];
       const start = (own: Self): Pid => (pids[pids.length] = own.spawnLink((child) => child.receive()));
@@ -240,7 +245,7 @@ test('a supervisor handles the exits of all its significant children in linear t
   ));
 
 test('a process that traps exits awaits tasks in reverse order of completion in linear time', () =>
-  assertLinearFar(1500, (count) =>
+  assertLinear8x(1500, (count) =>
     node.run(async () => {
       const tasks = (): Task<number>[] => upTo(count).map((i) => Task.async(() => i));
       const options = { timeoutMs: Infinity };
@@ -250,7 +255,7 @@ test('a process that traps exits awaits tasks in reverse order of completion in 
   ));
 
 test('an ordered or unordered stream runs many concurrent tasks in linear time', () =>
-  assertLinearFar(1500, (count) =>
+  assertLinear8x(1500, (count) =>
     node.run(async () => {
       for (const ordered of [true, false]) {
         let left = count;
@@ -266,11 +271,11 @@ test('an unordered stream does not retain finished tasks while an earlier task i
     const count = 1000;
     const work = (i: number, own: Self): unknown => (i === 0 ? own.receive() : upTo(4000));
     const options = { maxConcurrency: 4, ordered: false, timeoutMs: 600_000 };
-    const before = heapKept();
+    const before = retainedHeap();
     let taken = 0;
     for await (const _ of Task.asyncStream(upTo(count + 1), work, options)) {
       if (++taken < count) continue;
-      const grown = heapKept() - before;
+      const grown = retainedHeap() - before;
       assert.ok(grown < 5_000_000, `the heap grew by ${grown} bytes; all results together are 32 MB`);
       break;
     }
@@ -283,7 +288,7 @@ test('a supervisor does not copy its mailbox and links to report the exit of a c
     t.after(() => supervisorChannel.unsubscribe(onReport));
     const supervisor = await Supervisor.startLink({ children: [Idle.childSpec(false)] }, { self });
     const info = t.mock.method(innerOf(self).scheduler.find(supervisor) as ProcessState, 'info');
-    endAll(
+    killAll(
       self,
       (await Supervisor.whichChildren(supervisor)).map(({ pid }) => pid as Pid),
     );
@@ -292,7 +297,7 @@ test('a supervisor does not copy its mailbox and links to report the exit of a c
   }));
 
 test('registering long keys that differ only at the end takes linear time', () =>
-  assertLinearFar(250, (count) =>
+  assertLinear8x(250, (count) =>
     node.run(async (self) => {
       await Registry.startLink({ name: 'long', keys: 'unique' });
       for (const i of upTo(count)) await Registry.register('long', String(i).padStart(17_000), i, { self });
@@ -307,16 +312,16 @@ test('a request collection does not inspect all its requests for each response',
       while (asked.length < MANY) asked.push(((await own.receive()) as readonly From[])[1] as From);
       for (const from of asked.reverse()) GenServer.reply(from, 'done', { self: own });
     });
-    let looks = 0;
-    const counted = { get: (id: RequestId, field: keyof RequestId): unknown => (looks++, id[field]) };
+    let reads = 0;
+    const counted = { get: (id: RequestId, field: keyof RequestId): unknown => (reads++, id[field]) };
     const requests = new RequestCollection<number>();
     for (const i of upTo(MANY)) requests.add(new Proxy(GenServer.sendRequest(server, i, { self }), counted), i);
     for (const i of upTo(MANY).reverse()) assert.equal((await requests.next(self, Infinity))?.label, i);
-    assert.ok(looks < 10 * MANY, `the requests were read ${looks} times`);
+    assert.ok(reads < 10 * MANY, `the requests were read ${reads} times`);
   }));
 
 test('requests to a missing server are taken from their collection in linear time', () =>
-  assertLinearFar(10_000, (count) =>
+  assertLinear8x(10_000, (count) =>
     node.run(async (self) => {
       const requests = new RequestCollection<number>();
       for (const i of upTo(count)) requests.add(GenServer.sendRequest('nobody', i, { self }), i);
@@ -325,7 +330,7 @@ test('requests to a missing server are taken from their collection in linear tim
   ));
 
 test('the exit of a process that joined a long-named group many times takes linear time', () =>
-  assertLinearFar(500, (count) =>
+  assertLinear8x(500, (count) =>
     node.run(async (self) => {
       const scope = await Pg.startLink();
       const [pid] = waiting(self, 1) as [Pid];
@@ -367,7 +372,7 @@ test('large sync and leave messages from another scope that repeat a group take 
       );
       sync(pids.map((pid) => tuple('all', [pid])));
       assert.equal((await Pg.getMembers('all')).length, count);
-      endAll(self, pids);
+      killAll(self, pids);
       await GenServer.stop(scope);
     }),
   ));
@@ -385,7 +390,7 @@ test('many joins of a group with a long name take linear time', () =>
   ));
 
 test('children with long ids are started in linear time', () =>
-  assertLinearFar(100, (count) =>
+  assertLinear8x(100, (count) =>
     node.run(async () => {
       const idOf = (i: number): string => String(i).padStart(17_000);
       const children = Array.from({ length: count }, (_, i) => ({ id: idOf(i), start: () => atom('ignore') }));
@@ -394,7 +399,7 @@ test('children with long ids are started in linear time', () =>
   ));
 
 test('children whose ids cannot be sent are checked in linear time', () =>
-  assertLinearFar(2000, async (count) => {
+  assertLinear8x(2000, async (count) => {
     const specs = Array.from({ length: count }, () => ({ id: Symbol('child'), start: () => undefined }));
     assert.throws(() => checkChildSpecs([...specs, specs[0]], null), errorWith('bad_child_spec', { field: 'id' }));
   }));

@@ -7,7 +7,7 @@ import { DynamicSupervisor, GenServer, Registry, Supervisor, type ChildSpec } fr
 import { PlacedCounter, PlacedDynamic, PlacedTree } from './placed-counter.ts';
 import { badarg } from '../kit/errors.ts';
 
-const PATIENCE = { timeoutMs: 5000 };
+const TIMEOUT = { timeoutMs: 5000 };
 
 const node = await LocalNode.start({ threads: 2 });
 after(() => node.stop());
@@ -20,7 +20,7 @@ test('a class with a module starts on another thread and can be called there', (
     assert.equal(await PlacedCounter.call('placed', 'thread'), 2);
     const monitor = self.monitor(counter);
     await GenServer.stop(counter);
-    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.normal);
+    assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, Exit.normal);
   }));
 
 test('a start rejects if init fails on another thread', () =>
@@ -50,7 +50,7 @@ test('a supervisor restarts a placed child on the same thread', () =>
     assert.ok(first?.pid !== undefined && pidThread(first.pid) === 1);
     const monitor = self.monitor(first.pid);
     self.exit(first.pid, Exit.kill);
-    await self.receive(isDown(monitor), PATIENCE);
+    await self.receive(isDown(monitor), TIMEOUT);
     const [second] = await Supervisor.whichChildren(tree);
     assert.ok(second?.pid !== undefined && pidThread(second.pid) === 1 && !second.pid.equals(first.pid));
     await Supervisor.stop(tree);

@@ -57,10 +57,10 @@ test('an object that inherits from a term through Object.assign and __proto__ ca
     new ImproperList([1], 2),
   ];
   for (const term of [...identities, ...others]) {
-    const heir = Object.assign({}, { ['__proto__']: term, bytes });
+    const derived = Object.assign({}, { ['__proto__']: term, bytes });
     for (const send of [copyTerm, encodeTerm]) {
       send([term]);
-      assert.throws(() => send([heir]), errorWith('not_sendable', { found: /inherits from another/ }));
+      assert.throws(() => send([derived]), errorWith('not_sendable', { found: /inherits from another/ }));
     }
   }
 });
@@ -68,9 +68,9 @@ test('an object that inherits from a term through Object.assign and __proto__ ca
 test('an object that inherits from an atom, pid or alias is rejected as a destination', () =>
   node.run(async (self) => {
     for (const term of [OK, self.pid, self.alias()]) {
-      const heir: unknown = Object.assign({}, { ['__proto__']: term });
-      assert.ok(!isAtom(heir) && !isPid(heir) && !isRef(heir));
-      assert.throws(() => self.send(heir as Pid, 1), { code: 'badarg' });
+      const derived: unknown = Object.assign({}, { ['__proto__']: term });
+      assert.ok(!isAtom(derived) && !isPid(derived) && !isRef(derived));
+      assert.throws(() => self.send(derived as Pid, 1), { code: 'badarg' });
     }
   }));
 

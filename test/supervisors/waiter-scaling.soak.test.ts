@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { atom, isDown } from '../../runtime/index.ts';
 import { Action, GenServer, GenStateMachine, Supervisor, Transition } from '../../supervisors/index.ts';
 import { createTestNode } from './kit.ts';
-import { assertLinearFar } from './linear.ts';
+import { assertLinear8x } from './linear.ts';
 
 const node = createTestNode();
 
 test('the cost of a multiCall does not depend on the size of the mailbox', () =>
-  assertLinearFar(1000, (count) =>
+  assertLinear8x(1000, (count) =>
     node.run(async (self) => {
       const tree = await Supervisor.startLink({ children: [] }, { self, name: 'asked' });
       for (let i = 0; i < 10 * count; i++) self.send(self.pid, i);
@@ -18,7 +18,7 @@ test('the cost of a multiCall does not depend on the size of the mailbox', () =>
   ));
 
 test('the cost of adding and removing a child does not depend on the number of other children', () =>
-  assertLinearFar(8500, (count) =>
+  assertLinear8x(8500, (count) =>
     node.run(async (self) => {
       const start = () => atom('ignore');
       const tree = await Supervisor.startLink(
@@ -32,7 +32,7 @@ test('the cost of adding and removing a child does not depend on the number of o
   ));
 
 test('the cost of resetting a state timeout does not depend on the number of other timeouts', () =>
-  assertLinearFar(8500, (count) =>
+  assertLinear8x(8500, (count) =>
     node.run(async (self) => {
       class Machine extends GenStateMachine<string, number> {
         override init() {

@@ -53,9 +53,9 @@ const LOADER = /^runtime\/(?:required|node\/(?:own-copy|tsx|resolve-package))\.j
 /** Among the shared bundles, only these modules and the loader may import dynamically. See runtime/imports.ts. */
 const IMPORTS = /\/imports\.js$/;
 
-const placeOf = (id: string): string => relative(compiled, id).replaceAll('\\', '/');
+const distPathOf = (id: string): string => relative(compiled, id).replaceAll('\\', '/');
 
-const keepPlaces = (places: Set<string>): Plugin => ({
+const keepModulePaths = (places: Set<string>): Plugin => ({
   name: 'modules keep their places',
   resolveId: (source, importer) =>
     importer !== undefined && source.endsWith('/bundled.js') ? { id: '#bundled', external: true } : null,
@@ -63,7 +63,7 @@ const keepPlaces = (places: Set<string>): Plugin => ({
     const named = [...code.matchAll(NAMED_OTHER)].map(([, path = '']) => resolve(dirname(id), path));
     if (NAMED_ITSELF.test(code)) named.push(id);
     for (const module of named) {
-      const place = placeOf(module);
+      const place = distPathOf(module);
       // The match may be in a comment and name a file that does not exist.
       if (places.has(place) || !existsSync(module)) continue;
       places.add(place);
@@ -73,16 +73,16 @@ const keepPlaces = (places: Set<string>): Plugin => ({
   },
   resolveImportMeta(property, { moduleId }) {
     if (property !== 'url') return null;
-    const place = placeOf(moduleId);
+    const place = distPathOf(moduleId);
     // Avoid `new URL('./...', import.meta.url)`, because bundlers treat it as an asset to copy.
-    const folder = '/^.*\\/dist\\/package\\//.exec(import.meta.url)?.[0]';
+    const directory = '/^.*\\/dist\\/package\\//.exec(import.meta.url)?.[0]';
     // Each copy of the library is identified by its file, if it has one.
     if (place === COPIES)
-      return `(${folder}?.concat(import.meta.url.endsWith('.cjs') ? 'required.cjs' : '${place}') ?? import.meta.url ?? '${SCHEME}')`;
-    return `((${folder} ?? '${SCHEME}/') + '${place}')`;
+      return `(${directory}?.concat(import.meta.url.endsWith('.cjs') ? 'required.cjs' : '${place}') ?? import.meta.url ?? '${SCHEME}')`;
+    return `((${directory} ?? '${SCHEME}/') + '${place}')`;
   },
   renderDynamicImport({ moduleId }) {
-    const place = placeOf(moduleId);
+    const place = distPathOf(moduleId);
     if ([STANDS_ALONE, LOADER, IMPORTS].some((small) => small.test(place))) return null;
     throw new Error(`${place} has a dynamic import. Move it to runtime/imports.ts.`);
   },
@@ -92,13 +92,13 @@ const keepPlaces = (places: Set<string>): Plugin => ({
  * Writes the module table and the thread code for applications that bundle the package. Bundlers resolve `#bundled` to
  * this table through the `module` condition. Node.js resolves it to runtime/node/bundled.ts.
  */
-async function writeBundled(folder: string, places: readonly string[]): Promise<void> {
-  const file = join(folder, 'bundled.js');
+async function writeBundled(directory: string, places: readonly string[]): Promise<void> {
+  const file = join(directory, 'bundled.js');
   const modules = places.map((place) => `'${place}': () => import('./${place}'),\n`).join('');
   const loadThreadCode = "() => import('./thread-code.js')";
   writeFileSync(file, `export const bundled = { modules: {\n${modules}}, loadThreadCode: ${loadThreadCode} };\n`);
   const { outputFiles } = await build({
-    entryPoints: [join(folder, 'runtime/node/bundled-entry.js')],
+    entryPoints: [join(directory, 'runtime/node/bundled-entry.js')],
     external: ['./thread-code.js', PAGE, 'piscina'],
     nodePaths: [join(repositoryRoot, 'node_modules')],
     alias: { '#bundled': file },
@@ -110,7 +110,7 @@ async function writeBundled(folder: string, places: readonly string[]): Promise<
     platform: 'node',
     write: false,
   });
-  writeFileSync(join(folder, 'thread-code.js'), `export default ${JSON.stringify(outputFiles[0]?.text)};\n`);
+  writeFileSync(join(directory, 'thread-code.js'), `export default ${JSON.stringify(outputFiles[0]?.text)};\n`);
 }
 
 /**
@@ -118,13 +118,13 @@ async function writeBundled(folder: string, places: readonly string[]): Promise<
  * library is one file, and each entry point exports its part. Threads still run the ES modules. The type declarations
  * are written for CommonJS and re-exported for ES modules.
  */
-async function writeRequired(folder: string, entries: readonly string[]): Promise<void> {
+async function writeRequired(directory: string, entries: readonly string[]): Promise<void> {
   const parts = entries.map((entry, index) => `export * as p${index} from './${entry}.js';`);
   const { outputFiles } = await build({
-    stdin: { contents: parts.join('\n'), resolveDir: folder },
+    stdin: { contents: parts.join('\n'), resolveDir: directory },
     packages: 'external',
     external: [PAGE],
-    alias: { '#bundled': join(folder, 'runtime/node/bundled.js') },
+    alias: { '#bundled': join(directory, 'runtime/node/bundled.js') },
     define: { 'import.meta.url': 'fileUrl' },
     banner: { js: "const fileUrl = require('node:url').pathToFileURL(__filename).href;" },
     bundle: true,
@@ -134,7 +134,7 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
     platform: 'node',
     write: false,
   });
-  const page = join(folder, PAGE);
+  const page = join(directory, PAGE);
   writeFileSync(
     page.replace(/js$/, 'cjs'),
     readFileSync(page, 'utf8').replace(/export \{ (\w+) \};[^]*/, 'module.exports = { $1 };\n'),
@@ -144,11 +144,11 @@ async function writeRequired(folder: string, entries: readonly string[]): Promis
   const text = (outputFiles[0]?.text ?? '')
     .replaceAll(PAGE, PAGE.replace(/js$/, 'cjs'))
     .replace(/\bimport\(("[^"]+")\)/g, 'Promise.resolve(require($1))');
-  writeFileSync(join(folder, 'required.cjs'), text);
-  renameSync(join(folder, 'types.d.ts'), join(folder, 'types.d.cts'));
+  writeFileSync(join(directory, 'required.cjs'), text);
+  renameSync(join(directory, 'types.d.ts'), join(directory, 'types.d.cts'));
   for (const [index, entry] of entries.entries()) {
-    const file = join(folder, entry);
-    const required = relative(dirname(file), join(folder, 'required.cjs')).replaceAll('\\', '/');
+    const file = join(directory, entry);
+    const required = relative(dirname(file), join(directory, 'required.cjs')).replaceAll('\\', '/');
     writeFileSync(`${file}.cjs`, `module.exports = require('${required}').p${index};\n`);
     writeFileSync(
       `${file}.d.cts`,
@@ -175,7 +175,7 @@ async function write(
   const input = Object.fromEntries(entries.map((entry) => [entry, join(compiled, entry + extension)]));
   const bundle = await rollup({ input, external: /^[^./]/, plugins: [plugin], onLog });
   const manualChunks = (id: string): string | undefined => {
-    const place = placeOf(id);
+    const place = distPathOf(id);
     // Shared types get their own file. An entry point that contained them would export them under one-letter names.
     if (extension === '.d.ts') return Object.values(input).includes(id) ? undefined : 'types';
     if (STANDS_ALONE.test(place)) return undefined;
@@ -193,7 +193,7 @@ export async function bundlePackage(target: string): Promise<void> {
   const typed = ENTRIES.filter((entry) => entry !== 'kv/tools/cli/main');
   const fresh = `${target}.new`;
   rmSync(fresh, { recursive: true, force: true });
-  await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepPlaces(places), { dir: fresh });
+  await write('.js', [...ENTRIES, ...FOR_BUNDLERS], keepModulePaths(places), { dir: fresh });
   await writeBundled(
     fresh,
     [...places].sort().filter((place) => !ENTRIES.includes(place.slice(0, -'.js'.length))),
@@ -213,10 +213,10 @@ export async function joinModules(target: string): Promise<void> {
   const plugin: Plugin = {
     name: 'every module keeps its place',
     moduleParsed({ id, isEntry }) {
-      if (!isEntry) this.emitFile({ type: 'chunk', id, fileName: placeOf(id), preserveSignature: 'strict' });
+      if (!isEntry) this.emitFile({ type: 'chunk', id, fileName: distPathOf(id), preserveSignature: 'strict' });
     },
     resolveImportMeta: (property, { moduleId }) =>
-      property === 'url' ? JSON.stringify(pathToFileURL(join(target, placeOf(moduleId)))) : null,
+      property === 'url' ? JSON.stringify(pathToFileURL(join(target, distPathOf(moduleId)))) : null,
   };
   await write('.js', ['kv/index', 'runtime/index', 'supervisors/index'], plugin, { dir: target });
 }

@@ -7,26 +7,26 @@ interface Text {
 }
 
 /** Truncates both paths after the first segment in which they differ, which gives two siblings. */
-function neighbours(from: string, to: string): readonly [string, string] {
+function siblings(from: string, to: string): readonly [string, string] {
   const depth = from.split('/').findIndex((part, i) => part !== to.split('/')[i]) + 1;
   return [from.split('/', depth).join('/'), to.split('/', depth).join('/')];
 }
 
 /** Returns every dependency that is part of a cycle, as `a -> b`. */
-export function findCircles(texts: readonly Text[]): string[] {
-  const arrows = new Map<string, Set<string>>();
+export function findCycles(texts: readonly Text[]): string[] {
+  const dependencies = new Map<string, Set<string>>();
   for (const { path, text } of texts) {
-    for (const [, said = ''] of text.matchAll(/^(?:import|export|\}).* from '(\.[^']+)'/gm)) {
-      const [from, to] = neighbours(path, join(dirname(path), said));
-      arrows.set(from, (arrows.get(from) ?? new Set<string>()).add(to));
+    for (const [, specifier = ''] of text.matchAll(/^(?:import|export|\}).* from '(\.[^']+)'/gm)) {
+      const [from, to] = siblings(path, join(dirname(path), specifier));
+      dependencies.set(from, (dependencies.get(from) ?? new Set<string>()).add(to));
     }
   }
   const reaches = (start: string, goal: string): boolean => {
     const reached = new Set([start]);
-    for (const one of reached) for (const next of arrows.get(one) ?? []) reached.add(next);
+    for (const one of reached) for (const next of dependencies.get(one) ?? []) reached.add(next);
     return reached.has(goal);
   };
-  return [...arrows].flatMap(([from, all]) =>
+  return [...dependencies].flatMap(([from, all]) =>
     [...all].filter((to) => reaches(to, from)).map((to) => `${from} -> ${to}`),
   );
 }

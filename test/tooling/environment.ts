@@ -1,14 +1,14 @@
 /** The environment variables for tests. Tests start thousands of OS processes, so startup time matters. */
 
 const CERTIFICATES = 'NODE_EXTRA_CA_CERTS';
-const SET_ASIDE = `TESTS_${CERTIFICATES}`;
+const SAVED_CERTIFICATES = `TESTS_${CERTIFICATES}`;
 
 /** `cache` is the directory for the compile cache of Node.js 22 and later. */
 export function forTests(cache: string): NodeJS.ProcessEnv {
   // With this variable, Node.js 20 loads all root certificates at startup, which more than doubles its startup time.
   const { [CERTIFICATES]: certificates, ...rest } = process.env;
   return {
-    [SET_ASIDE]: certificates,
+    [SAVED_CERTIFICATES]: certificates,
     // The compile cache makes coverage less precise.
     NODE_COMPILE_CACHE: rest['NODE_V8_COVERAGE'] === undefined ? cache : undefined,
     // Idle BEAM schedulers would otherwise busy-wait on cores that other tests need.
@@ -21,5 +21,5 @@ export function forTests(cache: string): NodeJS.ProcessEnv {
 
 /** Restores the extra certificates for npm, which is the only command that connects to other machines. */
 export function forNpm(): NodeJS.ProcessEnv {
-  return { [CERTIFICATES]: process.env[SET_ASIDE], ...process.env };
+  return { [CERTIFICATES]: process.env[SAVED_CERTIFICATES], ...process.env };
 }

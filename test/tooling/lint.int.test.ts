@@ -87,12 +87,12 @@ const planted: readonly (readonly [what: string, path: string, text: string, rul
 ];
 
 /** Returns two files that import each other. */
-function circle(at: string, a: string, b: string): Files {
+function importCycle(at: string, a: string, b: string): Files {
   return { [`${at}/a.ts`]: `import ${a}`, [`${at}/b.ts`]: `import ${b}` };
 }
 
-const circleOfTypes = (at: string): Files =>
-  circle(
+const typeCycle = (at: string): Files =>
+  importCycle(
     at,
     "type { B } from './b.ts';\nexport type A = B | null;\n",
     "type { A } from './a.ts';\nexport interface B {\n  readonly a: A;\n}\n",
@@ -106,7 +106,7 @@ const refused: readonly (readonly [what: string, files: Files, rule: string])[] 
   }),
   [
     'an import cycle',
-    circle(
+    importCycle(
       'kv/cycle',
       "{ b } from './b.ts';\nexport const a = (): unknown => b;\n",
       "{ a } from './a.ts';\nexport const b = (): unknown => a;\n",
@@ -114,7 +114,7 @@ const refused: readonly (readonly [what: string, files: Files, rule: string])[] 
     'import(no-cycle)',
   ],
   ...['runtime/process', 'supervisors/start', 'kv/bucket', 'kv'].map(
-    (at) => [`a type-only import cycle in ${at}`, circleOfTypes(at), 'import(no-cycle)'] as const,
+    (at) => [`a type-only import cycle in ${at}`, typeCycle(at), 'import(no-cycle)'] as const,
   ),
 ];
 
@@ -135,7 +135,7 @@ test('the linter allows the clock in runtime/env.ts, node:buffer in the codec, a
     'runtime/env.ts': 'export const now = (): number => Date.now() + performance.now() + Math.random();\n',
     'runtime/codec/a.ts': "export { Buffer } from 'node:buffer';\n",
     'test/timers.ts': 'setTimeout(() => {}, Date.now());\n',
-    ...circleOfTypes('test'),
+    ...typeCycle('test'),
   });
   assert.deepEqual(allowed, []);
 });

@@ -40,9 +40,15 @@ const runTool = (what: string, cwd: string, path: string, ...args: readonly stri
   run(what, cwd, process.execPath, [join(repositoryRoot, 'node_modules', path), ...args]);
 
 /** Returns the path of the tarball. */
-export function pack(folder: string, target: string): string {
+export function pack(directory: string, target: string): string {
   // Skip `prepack`, because the caller has already built the files.
-  const output = run('npm pack', folder, 'npm', ['pack', '--json', '--ignore-scripts', '--pack-destination', target]);
+  const output = run('npm pack', directory, 'npm', [
+    'pack',
+    '--json',
+    '--ignore-scripts',
+    '--pack-destination',
+    target,
+  ]);
   const parsed: unknown = JSON.parse(output);
   const report = (Array.isArray(parsed) ? parsed[0] : Object.values(parsed as object)[0]) as { filename: string };
   return join(target, report.filename);
@@ -52,12 +58,12 @@ export function pack(folder: string, target: string): string {
  * Fills a directory with the package as it is after `prepack`. Packing in place would disturb other commands that use
  * dist/ at the same time.
  */
-export async function stageRepository(folder: string): Promise<string> {
-  await bundlePackage(join(folder, 'dist', 'package'));
+export async function stageRepository(directory: string): Promise<string> {
+  await bundlePackage(join(directory, 'dist', 'package'));
   for (const name of ['package.json', 'README.md', 'LICENSE', 'CHANGELOG.md', 'examples']) {
-    cpSync(join(repositoryRoot, name), join(folder, name), { recursive: true });
+    cpSync(join(repositoryRoot, name), join(directory, name), { recursive: true });
   }
-  return folder;
+  return directory;
 }
 
 const typesOf = (target: string | Target | undefined): string | undefined =>
@@ -137,10 +143,10 @@ function runCommands(manifest: Manifest, consumer: string, smoke: Smoke): void {
 export type Smoke = readonly [args: readonly string[], printed: string];
 
 /** Packs the directory, and throws if the package has a problem. */
-export function checkPackage(folder: string, smoke: Smoke = [[], '']): void {
+export function checkPackage(directory: string, smoke: Smoke = [[], '']): void {
   const work = mkdtempSync(join(tmpdir(), 'quorate-package-'));
   try {
-    const tarball = pack(folder, work);
+    const tarball = pack(directory, work);
     runTool('publint', work, 'publint/src/cli.js', 'run', tarball, '--strict');
     runTool('attw', work, '@arethetypeswrong/cli/dist/index.js', tarball, '--profile', 'esm-only', '--no-color');
     const consumer = join(work, 'consumer');
@@ -148,7 +154,7 @@ export function checkPackage(folder: string, smoke: Smoke = [[], '']): void {
     writeFileSync(join(consumer, 'package.json'), '{ "private": true, "type": "module" }\n');
     const args = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error', tarball];
     run('installing the tarball', consumer, 'npm', args);
-    const packed = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { name: string };
+    const packed = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as { name: string };
     const installed = join(consumer, 'node_modules', packed.name);
     const manifest = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as Manifest;
     checkManifest(manifest, installed);
@@ -161,17 +167,17 @@ export function checkPackage(folder: string, smoke: Smoke = [[], '']): void {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-staged-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-staged-'));
   try {
     // This starts a node with its worker thread, network and store. Its number is unlikely to be in use.
     const node = ['node', '987', '--data-dir', 'state', '--wait', '0', '--eval', "(await put('apple', 1)).error"];
-    checkPackage(await stageRepository(folder), [node, "'no_quorum'\n"]);
+    checkPackage(await stageRepository(directory), [node, "'no_quorum'\n"]);
     console.log('The package installs into an empty project, and every export works with its types.');
   } catch (error) {
     if (!(error instanceof PackageProblem)) throw error;
     console.error(error.message);
     process.exitCode = 1;
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

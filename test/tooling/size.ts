@@ -15,11 +15,11 @@ export function countCodeLines(text: string): number {
   return withoutBlocks.split('\n').filter((line) => !/^\s*(?:\/\/.*)?$/.test(line)).length;
 }
 
-export function measureFolder(folder: string): Size {
-  const names = readdirSync(join(repositoryRoot, folder), { recursive: true, encoding: 'utf8' });
+export function measureDirectory(directory: string): Size {
+  const names = readdirSync(join(repositoryRoot, directory), { recursive: true, encoding: 'utf8' });
   const texts = names
     .filter((name) => name.endsWith('.ts'))
-    .map((name) => readFileSync(join(repositoryRoot, folder, name), 'utf8'));
+    .map((name) => readFileSync(join(repositoryRoot, directory, name), 'utf8'));
   return {
     files: texts.length,
     lines: texts.reduce((sum, text) => sum + text.split('\n').length - 1, 0),
@@ -27,8 +27,8 @@ export function measureFolder(folder: string): Size {
   };
 }
 
-export function describeSize(folder: string): string {
-  if (!existsSync(join(repositoryRoot, folder))) return `${folder}: does not exist`;
-  const { files, lines, codeLines } = measureFolder(folder);
-  return `${folder}: ${files} files, ${codeLines} lines of code, ${lines} with comments`;
+export function describeSize(directory: string): string {
+  if (!existsSync(join(repositoryRoot, directory))) return `${directory}: does not exist`;
+  const { files, lines, codeLines } = measureDirectory(directory);
+  return `${directory}: ${files} files, ${codeLines} lines of code, ${lines} with comments`;
 }

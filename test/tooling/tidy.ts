@@ -31,15 +31,15 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 }
 
 /** The directories of each layer, lowest first. Each may import the directories before it. */
-const FLOORS: Readonly<Record<string, string>> = {
+const LAYERS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
   kv: 'paxos common storage membership bucket store backends coordination node index.ts tools',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
-    Object.entries(FLOORS).flatMap(([floor, names]) => {
-      const folders = names.split(' ').map((name) => `${floor}/${name}`);
+    Object.entries(LAYERS).flatMap(([layer, names]) => {
+      const folders = names.split(' ').map((name) => `${layer}/${name}`);
       return folders.map((folder, i) => [folder, folders.slice(0, i)]);
     }),
   ),
@@ -49,11 +49,11 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'runtime/thread': ['runtime/term', 'runtime/codec', 'runtime/process', 'runtime/transport'],
   'kv/common': [],
 };
-const FOR_ALL =
+const SHARED_MODULES =
   /^runtime\/(?!index\.|internal\.)[\w-]+\.ts$|^supervisors\/(?:atoms|errors|log-messages)\.ts$|^kv\/(?:errors|hash|key|key-map|sets)\.ts$/;
 
 /** Returns the first two segments of a path, such as `kv/bucket`. */
-const folderOf = (path: string): string => path.split('/', 2).join('/');
+const directoryOf = (path: string): string => path.split('/', 2).join('/');
 
 /** The repository path of the file that a line imports, if the import is relative. */
 function importedPath(line: string, path: string): string | undefined {
@@ -72,7 +72,7 @@ function checkCoordinationImport(line: string, path: string): string | undefined
   const target = importedPath(line, path);
   const allowed =
     /^(?:runtime|supervisors|kv\/(?:coordination|common))\/|^kv\/(?:backends\/registers|store\/fence)\.ts$/;
-  if (target === undefined || allowed.test(target) || FOR_ALL.test(target)) return undefined;
+  if (target === undefined || allowed.test(target) || SHARED_MODULES.test(target)) return undefined;
   return `${target}: kv/coordination may use only the Registers interface of kv/backends/registers.ts`;
 }
 
@@ -80,9 +80,9 @@ function checkCoordinationImport(line: string, path: string): string | undefined
 function checkImport(line: string, path: string): string | undefined {
   const target = importedPath(line, path);
   if (target === undefined) return undefined;
-  const [from, to] = [folderOf(path), folderOf(target)];
-  const isOfOtherFloor = dirname(from) !== dirname(to);
-  if (isOfOtherFloor || to === from || FOR_ALL.test(target) || MAY_IMPORT[from]?.includes(to) === true)
+  const [from, to] = [directoryOf(path), directoryOf(target)];
+  const isInOtherLayer = dirname(from) !== dirname(to);
+  if (isInOtherLayer || to === from || SHARED_MODULES.test(target) || MAY_IMPORT[from]?.includes(to) === true)
     return undefined;
   return `${from} may not import ${target}; see ARCHITECTURE.md`;
 }
@@ -118,8 +118,8 @@ const RULES: readonly Rule[] = [
     (path) => /(?:index|internal)\.ts$/.test(path),
     'list the exported names explicitly',
   ),
-  { name: 'import-order', applies: (path) => folderOf(path) in MAY_IMPORT, check: checkImport },
-  { name: 'backend', applies: (path) => folderOf(path) === 'kv/coordination', check: checkCoordinationImport },
+  { name: 'import-order', applies: (path) => directoryOf(path) in MAY_IMPORT, check: checkImport },
+  { name: 'backend', applies: (path) => directoryOf(path) === 'kv/coordination', check: checkCoordinationImport },
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',

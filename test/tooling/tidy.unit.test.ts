@@ -1,7 +1,7 @@
 /** Applies the rules of tidy.ts to the repository, and has negative controls for the rules. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findCircles } from './circles.ts';
+import { findCycles } from './circles.ts';
 import { readRepositoryTexts } from './repository.ts';
 import { findProblems, isLayer } from './tidy.ts';
 
@@ -73,7 +73,7 @@ test('a long file with a header and a link to the public registry are accepted',
 
 test('the library has no import cycles between directories at any depth', () => {
   const texts = readRepositoryTexts().filter(({ path }) => isLayer(path));
-  assert.deepEqual(findCircles(texts), []);
+  assert.deepEqual(findCycles(texts), []);
   const back = { path: 'kv/storage/keys/a.ts', text: "import type { A } from '../../membership/a.ts';" };
-  assert.ok(findCircles([...texts, back]).includes('kv/storage -> kv/membership'));
+  assert.ok(findCycles([...texts, back]).includes('kv/storage -> kv/membership'));
 });

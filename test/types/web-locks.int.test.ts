@@ -32,18 +32,18 @@ void [text, none];
 `;
 
 function compile(program: string): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-types-'));
-  const file = join(folder, 'program.mts');
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-types-'));
+  const file = join(directory, 'program.mts');
   writeFileSync(file, program);
   const options = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', '--target', 'es2022'];
   const libraries = ['--lib', 'es2023,esnext.disposable,dom', '--types', 'node'];
   const types = ['--typeRoots', join(repositoryRoot, 'node_modules', '@types')];
   const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
   const { stdout, error } = spawnSync(process.execPath, [tsc, ...options, ...libraries, ...types, file], {
-    cwd: folder,
+    cwd: directory,
     encoding: 'utf8',
   });
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   if (error !== undefined) throw error;
   return stdout;
 }

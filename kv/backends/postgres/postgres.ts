@@ -2,7 +2,7 @@
 import type { Env } from '../../../runtime/index.ts';
 import { plainText } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
-import { accepted, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
+import { unwrapChecked, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
 import { KeyTurn } from '../../common/key-queue.ts';
 import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
@@ -151,7 +151,7 @@ function attempt(change: RegisterChange, current: Versioned | null): Attempt {
   try {
     const value = change(current);
     if (value === KEEP) return { keeps: true };
-    return { value, encoded: value === null ? null : accepted('change', encodeValue(value)) };
+    return { value, encoded: value === null ? null : unwrapChecked('change', encodeValue(value)) };
   } catch (error) {
     return { error };
   }

@@ -149,12 +149,12 @@ export class Session {
       if (waitMs > 0) await pause(env, waitMs, this.#closed.signal);
       else if (this.#isIdle())
         await pause(env, POLL_MS, (this.#wake = new AbortController()).signal).then(() => afterTurn(env));
-      if (!this.#closed.signal.aborted) waitMs = await this.#converse();
+      if (!this.#closed.signal.aborted) waitMs = await this.#exchangeOnce();
     }
   }
 
   /** Makes one exchange, and resolves to the time until the next attempt if it has failed. */
-  async #converse(): Promise<number> {
+  async #exchangeOnce(): Promise<number> {
     const load = this.#nextLoad();
     const reply = await this.#send(this.#exchangeOf(load));
     if (reply !== null) this.#onReply(load, reply);

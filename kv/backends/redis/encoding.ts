@@ -29,11 +29,11 @@ export function encodeContent(cell: Cell): string {
 }
 
 /** `entry` is empty if the server has none. Its low-water mark then shows what it may have purged. */
-export function decodeEntry(entry: string, floor: string): Holding {
-  if (entry === '') return { ...NOTHING_HELD, floorBefore: decodeBallot(floor) };
+export function decodeEntry(entry: string, lowWater: string): Holding {
+  if (entry === '') return { ...NOTHING_HELD, lowWaterBefore: decodeBallot(lowWater) };
   return {
     acceptedAt: decodeBallot(entry.slice(40, 80)),
-    floorBefore: decodeBallot(entry.slice(80, 120)),
+    lowWaterBefore: decodeBallot(entry.slice(80, 120)),
     acceptedEpoch: Number(entry.slice(120, 128)),
     chosen: entry[128] === '1',
     fast: false,

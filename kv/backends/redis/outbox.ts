@@ -1,6 +1,6 @@
 /** Sends the proposer's requests to one acceptor. The requests of one turn of the event loop share one command. */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import type { Answering, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { ReplyHeader, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { RedisAcceptor } from './acceptor.ts';
 import { decodeBallot, decodeEntry, encodeBallot, encodeContent } from './encoding.ts';
 
@@ -17,17 +17,17 @@ interface Queued {
 export class Outbox {
   readonly #env: Env;
   readonly #acceptor: RedisAcceptor;
-  readonly #place: number;
+  readonly #memberIndex: number;
   readonly #onReply: (reply: RegisterReply) => void;
   #queue: Queued[] = [];
   #bytes = 0;
   #isFlushDue = false;
   #linger: TimerHandle | null = null;
 
-  constructor(env: Env, acceptor: RedisAcceptor, place: number, onReply: (reply: RegisterReply) => void) {
+  constructor(env: Env, acceptor: RedisAcceptor, memberIndex: number, onReply: (reply: RegisterReply) => void) {
     this.#env = env;
     this.#acceptor = acceptor;
-    this.#place = place;
+    this.#memberIndex = memberIndex;
     this.#onReply = onReply;
   }
 
@@ -53,7 +53,7 @@ export class Outbox {
   };
 
   async #send(batch: Queued[]): Promise<void> {
-    const [from, { epoch }] = [this.#place, this.#acceptor];
+    const [from, { epoch }] = [this.#memberIndex, this.#acceptor];
     // A reply that is full covers only the first requests. The server has not handled the others.
     while (batch.length > 0) {
       const args = batch.flatMap((queued) => queued.args);
@@ -72,20 +72,23 @@ export function encodeRequest(request: RegisterRequest): readonly string[] {
   const head = [request.kind, request.key, encodeBallot(request.ballot)];
   if (request.kind === 'accept')
     return [...head, encodeBallot(request.next ?? request.ballot), encodeContent(request.cell)];
-  return [...head, request.kind === 'purge' ? encodeBallot(request.floor) : '', ''];
+  return [...head, request.kind === 'purge' ? encodeBallot(request.lowWater) : '', ''];
 }
 
-export function decodeReply([kind, first = '', floor = '']: readonly string[], head: Answering): RegisterReply | null {
+export function decodeReply(
+  [kind, first = '', lowWater = '']: readonly string[],
+  head: ReplyHeader,
+): RegisterReply | null {
   switch (kind) {
     case 'accepted':
     case 'inactive':
       return { kind, ...head };
     case 'promise':
-      return { kind, ...head, ...decodeEntry(first, floor), seen: null };
+      return { kind, ...head, ...decodeEntry(first, lowWater), seen: null };
     case 'state':
-      return { kind, ...head, ...decodeEntry(first, floor) };
+      return { kind, ...head, ...decodeEntry(first, lowWater) };
     case 'nack':
-      return { kind, ...head, promised: decodeBallot(first), floor: decodeBallot(floor) };
+      return { kind, ...head, promised: decodeBallot(first), lowWater: decodeBallot(lowWater) };
     default:
       return null;
   }

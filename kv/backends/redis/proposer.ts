@@ -42,7 +42,9 @@ export class RedisProposer implements MembershipListener {
       // The register starts empty in the new epoch, where a retry would get an outdated proposal chosen.
       if (this.#deciding !== null) this.#engine.cancel(this.#deciding);
       this.#config = config;
-      this.#outboxes = acceptors.map((acceptor, place) => new Outbox(this.#env, acceptor, place, this.#onReply));
+      this.#outboxes = acceptors.map(
+        (acceptor, memberIndex) => new Outbox(this.#env, acceptor, memberIndex, this.#onReply),
+      );
     }
     // The servers may have been emptied, so each instance continues the versions from its own system time (7.11).
     const seeded = withFirstRound(config, this.#env.systemTime());
@@ -58,14 +60,15 @@ export class RedisProposer implements MembershipListener {
     return settled.kind === 'ok' ? (JSON.parse(settled.result as string) as Config) : null;
   }
 
-  readonly #send = (places: number, request: RegisterRequest): void => {
+  readonly #send = (members: number, request: RegisterRequest): void => {
     if (request.epoch !== this.#config?.epoch) return;
     const args = encodeRequest(request);
-    for (const [place, outbox] of this.#outboxes.entries()) if (places & (1 << place)) outbox.push(request, args);
+    for (const [memberIndex, outbox] of this.#outboxes.entries())
+      if (members & (1 << memberIndex)) outbox.push(request, args);
   };
 
   readonly #onReply = (reply: RegisterReply): void => {
     if (reply.kind === 'inactive') this.#onRefused();
-    this.#engine.heard(reply);
+    this.#engine.onReply(reply);
   };
 }

@@ -35,7 +35,7 @@ local isVoter, isComplete = state[4] >= state[5], state[4] >= state[6]
 
 local function roundOf(ballot) return string.sub(ballot, 9, 24) end
 local function max(a, b) return a > b and a or b end
-local function maxFloor(a, b)
+local function maxLowWater(a, b)
   if b < a then a, b = b, a end
   if roundOf(a) <= roundOf(b) then return b end
   return string.sub(b, 1, 8) .. string.sub(a, 9)
@@ -47,15 +47,15 @@ end
 
 local function parse(text)
   return text and { promised = string.sub(text, 1, 40), acceptedAt = string.sub(text, 41, 80),
-    floorBefore = string.sub(text, 81, 120), acceptedEpoch = string.sub(text, 121, 128),
+    lowWaterBefore = string.sub(text, 81, 120), acceptedEpoch = string.sub(text, 121, 128),
     chosen = string.sub(text, 129, 129), content = string.sub(text, 130) }
 end
 local function newEntry()
-  return { promised = NO_BALLOT, acceptedAt = NO_BALLOT, floorBefore = floor, acceptedEpoch = NO_EPOCH, chosen = '0',
+  return { promised = NO_BALLOT, acceptedAt = NO_BALLOT, lowWaterBefore = floor, acceptedEpoch = NO_EPOCH, chosen = '0',
     content = '' }
 end
 local function store(field, e)
-  local text = e.promised .. e.acceptedAt .. e.floorBefore .. e.acceptedEpoch .. e.chosen .. e.content
+  local text = e.promised .. e.acceptedAt .. e.lowWaterBefore .. e.acceptedEpoch .. e.chosen .. e.content
   redis.call('HSET', HASH, field, text)
   return text
 end
@@ -72,7 +72,7 @@ local handle = {}
 function handle.prepare(field, text, ballot)
   observe(ballot)
   local entry, round = parse(text) or newEntry(), roundOf(ballot)
-  if ballot < entry.promised or round < roundOf(entry.floorBefore) or round <= roundOf(entry.acceptedAt) then
+  if ballot < entry.promised or round < roundOf(entry.lowWaterBefore) or round <= roundOf(entry.acceptedAt) then
     return { 'nack', text and entry.promised or floor, floor }
   end
   entry.promised = ballot
@@ -108,7 +108,7 @@ function handle.purge(field, text, ballot, above)
   local entry = isComplete and parse(text)
   if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised == ballot then
     observe(above)
-    floor = maxFloor(floor, above)
+    floor = maxLowWater(floor, above)
     redis.call('HSET', HASH, 'floor', floor)
     redis.call('HDEL', HASH, field)
   end
@@ -168,16 +168,16 @@ return { floor, entries }
  */
 const MERGE = `${AS_MEMBER}
 if isComplete then return false end
-floor = maxFloor(floor, ARGV[3])
+floor = maxLowWater(floor, ARGV[3])
 observe(floor)
 for i = 4, #ARGV, 2 do
   local field = 'k' .. ARGV[i]
   local own = parse(redis.call('HGET', HASH, field))
   local entry, source = own or newEntry(), ARGV[i + 1] == '' and newEntry() or parse(ARGV[i + 1])
-  entry.floorBefore = maxFloor(entry.floorBefore, source.floorBefore)
+  entry.lowWaterBefore = maxLowWater(entry.lowWaterBefore, source.lowWaterBefore)
   if entry.acceptedAt < source.acceptedAt then
     observe(source.acceptedAt)
-    source.promised, source.floorBefore = max(entry.promised, source.acceptedAt), entry.floorBefore
+    source.promised, source.lowWaterBefore = max(entry.promised, source.acceptedAt), entry.lowWaterBefore
     source.acceptedEpoch = NO_EPOCH
     store(field, source)
   elseif own then

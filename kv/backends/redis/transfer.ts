@@ -23,8 +23,8 @@ export async function transferState(target: RedisAcceptor, sources: readonly Red
 async function copy(source: RedisAcceptor, target: RedisAcceptor, keys: readonly Key[]): Promise<void> {
   const rest = [...keys];
   do {
-    const [floor, entries] = (await source.run('fetch', rest)) as [string, string[]];
+    const [lowWater, entries] = (await source.run('fetch', rest)) as [string, string[]];
     const pairs = rest.splice(0, entries.length).flatMap((key, i) => [key, entries[i] as string]);
-    await target.run('merge', [floor, ...pairs]);
+    await target.run('merge', [lowWater, ...pairs]);
   } while (rest.length > 0);
 }

@@ -16,19 +16,19 @@ import { assertStorable } from '../../storage/storable.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { StoredAcceptor, Table } from '../../storage/table.ts';
 import type { LocalAcceptor, Needs } from '../context.ts';
-import { replyTerm, sealOf, type RequestBatch } from '../wire.ts';
+import { replyTerm, recipientIdOf, type RequestBatch } from '../wire.ts';
 import { catchUp } from './catch-up.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { Replies } from './replies.ts';
-import { Upkeep } from './upkeep.ts';
+import { Maintenance } from './upkeep.ts';
 
-const EFFECTS_KEPT = 64;
+const EFFECTS_BEFORE_RESET = 64;
 
 type Shared = Needs<'bucket' | 'env' | 'sweepTimes' | 'proposer' | 'learner'>;
 
 export class AcceptorEngine implements LocalAcceptor {
   readonly core: StoredAcceptor;
-  readonly upkeep: Upkeep;
+  readonly maintenance: Maintenance;
   readonly #shared: Shared;
   readonly #self: Self;
   readonly #storage: Storage;
@@ -39,12 +39,12 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #slicer: TimeSlicer;
   readonly #effects: AcceptorEffect[] = [];
   /** The number of effects already applied. The array is emptied only occasionally, because V8 then reallocates it. */
-  #carried = 0;
+  #appliedCount = 0;
   /** Requests are answered only if they carry this id (see wire.ts). */
-  readonly #seal: number;
+  readonly #recipientId: number;
   /** Other members may have accepted values that this one has missed. */
   #isBehind = true;
-  #catchUps = 0;
+  #catchUpCount = 0;
   #localReply: RegisterReply | null = null;
   readonly #replies: Replies = new Replies();
   readonly #keepReply = (reply: RegisterReply): void => void (this.#localReply = reply);
@@ -57,14 +57,14 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#storage = storage;
     this.#table = table;
     this.#revision = table.revision;
-    this.#seal = sealOf((core.config as Config).cluster, shared.bucket, core.me);
-    this.#slicer = new TimeSlicer(shared.env, this.#closed.signal, this.#rest);
-    const access = { core, effects: this.#effects, slicer: this.#slicer, carryOut: this.#rest };
-    this.upkeep = new Upkeep(shared, storage, core);
-    this.#lifetimes = new LifetimeWatch(shared.env, self, access, this.upkeep);
+    this.#recipientId = recipientIdOf((core.config as Config).cluster, shared.bucket, core.me);
+    this.#slicer = new TimeSlicer(shared.env, this.#closed.signal, this.#applyPendingEffects);
+    const access = { core, effects: this.#effects, slicer: this.#slicer, applyEffects: this.#applyPendingEffects };
+    this.maintenance = new Maintenance(shared, storage, core);
+    this.#lifetimes = new LifetimeWatch(shared.env, self, access, this.maintenance);
     withdrawObservations(core);
     this.#watchAll();
-    this.#rest();
+    this.#applyPendingEffects();
     shared.learner?.gap('restarted');
   }
 
@@ -82,8 +82,8 @@ export class AcceptorEngine implements LocalAcceptor {
    * Handles a request from the proposer on this thread. Returns null if the request has no reply, or if the reply is
    * delivered later, after the sync. An error terminates the acceptor's process and is not thrown to the caller.
    */
-  local(message: RegisterRequest): RegisterReply | null {
-    if (!this.isCurrent) return inactiveReply(message, this.core.place);
+  handleLocal(message: RegisterRequest): RegisterReply | null {
+    if (!this.isCurrent) return inactiveReply(message, this.core.memberIndex);
     this.#localReply = null;
     try {
       this.#step(message, this.#keepReply);
@@ -93,13 +93,13 @@ export class AcceptorEngine implements LocalAcceptor {
     }
     const reply = this.#localReply as RegisterReply | null;
     if (reply === null || !this.#storage.isDurable) return reply;
-    this.#whenSynced(() => this.#shared.proposer?.heard(reply));
+    this.#whenSynced(() => this.#shared.proposer?.onReply(reply));
     return null;
   }
 
   /** Whether the batch is addressed to this member, and this engine still votes. */
-  accepts({ seal }: { readonly seal: number }): boolean {
-    return seal === this.#seal && this.isCurrent;
+  accepts({ recipientId }: { readonly recipientId: number }): boolean {
+    return recipientId === this.#recipientId && this.isCurrent;
   }
 
   /** Answers a batch. If the replies fill a message, it stops and returns the unanswered rest of the batch. */
@@ -107,11 +107,11 @@ export class AcceptorEngine implements LocalAcceptor {
     const take = (message: RegisterRequest): void => {
       assertStorable(message, this.core.keys);
       this.#step(message, this.#replies.push);
-      this.#shared.proposer?.overheard(message);
+      this.#shared.proposer?.onPeerRequest(message);
     };
     return this.#replies.answer(batch, take, (bytes) => {
-      const { place, epoch, clock } = this.core;
-      const term = replyTerm(batch.ticket, place, epoch, clock, bytes);
+      const { memberIndex: place, epoch, clock } = this.core;
+      const term = replyTerm(batch.nonce, place, epoch, clock, bytes);
       this.#whenSynced(() => this.#self.send(batch.from, term));
     });
   }
@@ -124,28 +124,28 @@ export class AcceptorEngine implements LocalAcceptor {
   /** Runs periodically, and repeats the background work whose messages may have been lost. */
   sweep(): void {
     this.#lifetimes.sweep(this.#shared.proposer?.core.connected ?? 0);
-    this.#rest();
-    this.upkeep.sweep();
+    this.#applyPendingEffects();
+    this.maintenance.sweep();
     if (this.#isBehind && !this.#storage.isOverloaded) this.#catchUp();
   }
 
   /** Handles a DOWN or nodedown message about a process or node that keys are bound to. */
   onSignal(message: unknown): void {
-    if (this.#lifetimes.onMessage(message)) this.#rest();
+    if (this.#lifetimes.onMessage(message)) this.#applyPendingEffects();
   }
 
   close(): void {
     this.#closed.abort();
     this.#lifetimes.close();
-    this.upkeep.close();
+    this.maintenance.close();
   }
 
   #catchUp(): void {
     this.#isBehind = false;
-    const turn = ++this.#catchUps;
-    const isOver = (): boolean => this.signal.aborted || this.#isBehind || turn !== this.#catchUps;
-    const fetch = (key: Key, acceptedAt: Ballot): void => this.upkeep.fetchLater(key, acceptedAt);
-    this.#self.spawn(catchUp(this.#shared.bucket, { acceptor: this.core, isOver, fetch }));
+    const generation = ++this.#catchUpCount;
+    const isCanceled = (): boolean => this.signal.aborted || this.#isBehind || generation !== this.#catchUpCount;
+    const fetch = (key: Key, acceptedAt: Ballot): void => this.maintenance.fetchLater(key, acceptedAt);
+    this.#self.spawn(catchUp(this.#shared.bucket, { acceptor: this.core, isCanceled, fetch }));
   }
 
   #whenSynced(callback: () => void): void {
@@ -161,7 +161,7 @@ export class AcceptorEngine implements LocalAcceptor {
     if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
     try {
       stepAcceptor(this.core, message, this.#effects);
-      this.#carryOut(reply);
+      this.#applyEffects(reply);
     } catch (error) {
       // The table may now differ from the log.
       this.#storage.fail(error);
@@ -169,12 +169,12 @@ export class AcceptorEngine implements LocalAcceptor {
     }
   }
 
-  readonly #rest = (): void => this.#carryOut(null);
+  readonly #applyPendingEffects = (): void => this.#applyEffects(null);
 
-  #carryOut(reply: ((message: RegisterReply) => void) | null): void {
+  #applyEffects(reply: ((message: RegisterReply) => void) | null): void {
     const effects = this.#effects;
-    while (this.#carried < effects.length) {
-      const effect = effects[this.#carried++] as AcceptorEffect;
+    while (this.#appliedCount < effects.length) {
+      const effect = effects[this.#appliedCount++] as AcceptorEffect;
       switch (effect.kind) {
         case 'reply':
           reply?.(effect.message);
@@ -188,11 +188,11 @@ export class AcceptorEngine implements LocalAcceptor {
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'purged':
-          this.#shared.learner?.forgotten(effect.key);
+          this.#shared.learner?.onPurged(effect.key);
           this.#lifetimes.onKeyChanged(effect.key);
           break;
         case 'eraseSoon':
-          this.upkeep.eraseSoon(effect.key, effect.life);
+          this.maintenance.eraseSoon(effect.key, effect.life);
           break;
         case 'persist':
           this.#storage.record(this.#table, effect.record);
@@ -201,9 +201,9 @@ export class AcceptorEngine implements LocalAcceptor {
           break;
       }
     }
-    if (effects.length < EFFECTS_KEPT) return;
+    if (effects.length < EFFECTS_BEFORE_RESET) return;
     effects.length = 0;
-    this.#carried = 0;
+    this.#appliedCount = 0;
   }
 
   /** Starts watching the lifetimes of all stored keys. A key that is written meanwhile is watched by its own effect. */

@@ -15,25 +15,25 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
-import { placeOf } from '../../paxos/quorum.ts';
-import { takeOrDrop } from '../../common/cast.ts';
+import { memberIndexOf } from '../../paxos/quorum.ts';
+import { handleOrDrop } from '../../common/cast.ts';
 import { isCount, optional, orNull, union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import { storageAt } from '../../storage/replica.ts';
-import { Attachment } from '../attach.ts';
-import { takePart, type BucketContext } from '../context.ts';
-import { gatherPart, Lister, writePart } from '../listing.ts';
+import { ViewSubscription } from '../attach.ts';
+import { registerComponent, type BucketContext } from '../context.ts';
+import { gatherKeysPage, Lister, writeKeysPage } from '../listing.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
-import { readRequestTerm, replyTerm, sealOf, type RequestBatch } from '../wire.ts';
+import { readRequestTerm, replyTerm, recipientIdOf, type RequestBatch } from '../wire.ts';
 import { AcceptorEngine, inactiveReply } from './acceptor-engine.ts';
-import { GO_ON, Pacer } from './pacer.ts';
+import { RESUME, Pacer } from './pacer.ts';
 import { Replies } from './replies.ts';
 
 const SWEEP: Atom = nameAtom('$sweep');
 const SWEEP_MS = 2000;
 /** The approximate number of entries in one page of a key listing. Such a page takes milliseconds to produce. */
-const PART_ENTRIES = 2000;
+const PAGE_ENTRIES = 2000;
 
 /**
  * Requests this acceptor's entries without their values: either the selected key, or a page that starts at the shard
@@ -47,10 +47,10 @@ export type AcceptorCall = Call<
 const isCall: Shape = union({ keys: { selector: orNull(isSelector), from: isCount, epoch: optional(isCount) } });
 
 export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, BucketContext> {
-  protected override readonly asks: Shape = isCall;
-  protected override readonly tells: Shape = isViewCast;
+  protected override readonly callShape: Shape = isCall;
+  protected override readonly castShape: Shape = isViewCast;
   #shared!: BucketContext;
-  #attachment!: Attachment;
+  #viewSubscription!: ViewSubscription;
   #pacer!: Pacer;
   #view: BucketView | null = null;
   /** Null while this node does not vote. */
@@ -62,39 +62,39 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     this.#shared = shared;
     this.#pacer = new Pacer(self, (batch) => this.#answer(batch));
     self.signal.addEventListener('abort', () => this.#voter?.engine.close());
-    this.#attachment = new Attachment(self, shared, (view) => this.#onView(view));
-    await this.#attachment.attach();
+    this.#viewSubscription = new ViewSubscription(self, shared, (view) => this.#onView(view));
+    await this.#viewSubscription.attach();
     self.sendAfter(SWEEP_MS, self.pid, SWEEP);
     return Next.ok(null);
   }
 
   protected override onCall(
     { selector, from, epoch }: RequestOf<AcceptorCall>,
-    asker: From,
+    caller: From,
   ): CallResult<null, Uint8Array | null> {
     if (this.#voter === null) return Next.reply(null, null);
     const { engine, lister } = this.#voter;
-    const asked = epoch ?? engine.core.epoch;
-    const votes = (): boolean => engine.isCurrent && engine.core.epoch === asked;
-    if (!votes()) return Next.reply(null, null);
+    const expectedEpoch = epoch ?? engine.core.epoch;
+    const isVoting = (): boolean => engine.isCurrent && engine.core.epoch === expectedEpoch;
+    if (!isVoting()) return Next.reply(null, null);
     if (selector?.kind === 'key') {
       const entry = engine.core.keys.get(selector.key);
       const entries = entry === undefined ? [] : [[selector.key, entry] as const];
-      return Next.reply(writePart({ next: SHARDS, entries }, selector), null);
+      return Next.reply(writeKeysPage({ next: SHARDS, entries }, selector), null);
     }
     const { self } = this;
     lister
-      .ask(
+      .request(
         from,
         selector?.prefix ?? null,
-        (part) => void (self.signal.aborted || GenServer.reply(asker, votes() ? part : null, { self })),
+        (page) => void (self.signal.aborted || GenServer.reply(caller, isVoting() ? page : null, { self })),
       )
       .catch((error: unknown) => void (self.signal.aborted || self.exit(self.pid, error)));
     return Next.noreply(null);
   }
 
   protected override onCast({ view }: ViewCast): CastResult<null> {
-    this.#attachment.onView(view);
+    this.#viewSubscription.onView(view);
     return Next.noreply(null);
   }
 
@@ -102,8 +102,8 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     if (message === SWEEP) {
       if (this.#voter?.engine.isCurrent === true) this.#voter.engine.sweep();
       this.self.sendAfter(SWEEP_MS, this.self.pid, SWEEP);
-    } else if (!this.#attachment.onMessage(message))
-      takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
+    } else if (!this.#viewSubscription.onMessage(message))
+      handleOrDrop(this.self, this.#shared.bucket, () => this.#handleMessage(message));
     return Next.noreply(null);
   }
 
@@ -114,20 +114,20 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     this.#voter = null;
     const { bucket, env } = this.#shared;
     const storage = storageAt(innerOf(this.self).scheduler);
-    const isMember = view.config !== null && view.me !== null && placeOf(view.config, view.me) >= 0;
+    const isMember = view.config !== null && view.me !== null && memberIndexOf(view.config, view.me) >= 0;
     const table = isMember ? storage?.tableOf(bucket) : null;
     if (storage === null || table?.acceptor.active !== true) return;
     const engine = new AcceptorEngine(this.#shared, this.self, storage, table);
-    const lister = new Lister(env, (from) => gatherPart(table.acceptor.keys.from(from, PART_ENTRIES), env));
+    const lister = new Lister(env, (from) => gatherKeysPage(table.acceptor.keys.from(from, PAGE_ENTRIES), env));
     this.#voter = { engine, lister };
-    takePart(this.#shared, 'acceptor', engine, engine.signal);
+    registerComponent(this.#shared, 'acceptor', engine, engine.signal);
   }
 
-  #take(message: unknown): void {
+  #handleMessage(message: unknown): void {
     const engine = this.#voter?.engine;
     const batch = readRequestTerm(message);
     if (batch !== null) return void (this.#pacer.take(batch) || engine?.noteDropped());
-    if (isTagged(message, GO_ON, 2)) return this.#pacer.goOn(message[1] as Atom);
+    if (isTagged(message, RESUME, 2)) return this.#pacer.resume(message[1] as Atom);
     engine?.onSignal(message);
   }
 
@@ -136,7 +136,7 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
     if (engine?.accepts(batch) === true) return engine.onRequests(batch);
     const place = this.#placeFor(batch);
     const send = (bytes: Uint8Array): void =>
-      this.self.send(batch.from, replyTerm(batch.ticket, place, batch.epoch, 0, bytes));
+      this.self.send(batch.from, replyTerm(batch.nonce, place, batch.epoch, 0, bytes));
     return this.#refusals.answer(batch, (request) => this.#refusals.push(inactiveReply(request, place)), send);
   }
 
@@ -144,9 +144,14 @@ export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, Bu
    * This member's index in the configuration. It is -1 if the batch is for another epoch, or for an earlier member with
    * this node's name.
    */
-  #placeFor({ seal, epoch }: RequestBatch): number {
+  #placeFor({ recipientId, epoch }: RequestBatch): number {
     const { config = null, me = null } = this.#view ?? {};
-    if (config?.epoch !== epoch || me === null || seal !== sealOf(config.cluster, this.#shared.bucket, me)) return -1;
-    return placeOf(config, me);
+    if (
+      config?.epoch !== epoch ||
+      me === null ||
+      recipientId !== recipientIdOf(config.cluster, this.#shared.bucket, me)
+    )
+      return -1;
+    return memberIndexOf(config, me);
   }
 }

@@ -13,7 +13,7 @@ const PLAIN_MAX = 16;
 /** The most keys in one TextMap. Growing a TextMap moves all of its slots at once, which blocks the event loop. */
 const PACKED_MAX = 90_000;
 
-const packing: TermWriter = new TermWriter(64);
+const packWriter: TermWriter = new TermWriter(64);
 
 export class BoundKeys {
   readonly #plain: Map<Key, Ballot> = new Map();
@@ -40,9 +40,9 @@ export class BoundKeys {
     if (this.#plain.size < PLAIN_MAX) return void this.#plain.set(key, life);
     let map = this.#packed.find(({ size }) => size < PACKED_MAX);
     if (map === undefined) this.#packed.push((map = new TextMap()));
-    packing.position = 0;
-    writeBallot(packing, life);
-    map.set(key, packing);
+    packWriter.position = 0;
+    writeBallot(packWriter, life);
+    map.set(key, packWriter);
   }
 
   delete(key: Key): void {
@@ -69,5 +69,5 @@ export class BoundKeys {
 }
 
 function readLife(bytes: Uint8Array, start: number, end: number): Ballot {
-  return readBallot(FieldReader.again(bytes, start, end));
+  return readBallot(FieldReader.trusted(bytes, start, end));
 }

@@ -11,21 +11,21 @@ import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { transferQuorum } from '../../paxos/transfer.ts';
 import { acceptorName } from '../../common/bucket-names.ts';
-import { tellTrouble } from '../../common/cast.ts';
+import { logStoreError } from '../../common/cast.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import type { StoredAcceptor } from '../../storage/table.ts';
-import { ENTRIES_A_TURN, readPart } from '../listing.ts';
+import { ENTRIES_PER_TURN, readKeysPage } from '../listing.ts';
 
-const ANSWER_MS = 5000;
+const REPLY_TIMEOUT_MS = 5000;
 /** The delay before retrying a member that did not answer. That member may be starting too. */
-const AGAIN_MS = 2000;
+const RETRY_MS = 2000;
 /** The pause between two pages, which leaves time for other work. */
 const PAUSE_MS = 5;
 
-export interface Missing {
+export interface CatchUpTarget {
   readonly acceptor: StoredAcceptor;
   /** True if the acceptor has closed, or if a newer catch-up replaces this one. */
-  readonly isOver: () => boolean;
+  readonly isCanceled: () => boolean;
   /** Schedules the fetch of a key that another member accepted at `acceptedAt`. */
   fetch(key: Key, acceptedAt: Ballot): void;
 }
@@ -34,35 +34,35 @@ export interface Missing {
  * Returns the function of the catch-up process. The process exits once it has compared its table with enough members to
  * intersect every quorum (PROTOCOL.md, 7).
  */
-export function catchUp(bucket: string, missing: Missing): (self: Self) => unknown {
-  return (self) => askEnough(self, bucket, missing);
+export function catchUp(bucket: string, target: CatchUpTarget): (self: Self) => unknown {
+  return (self) => compareWithMembers(self, bucket, target);
 }
 
-async function askEnough(self: Self, bucket: string, missing: Missing): Promise<void> {
+async function compareWithMembers(self: Self, bucket: string, target: CatchUpTarget): Promise<void> {
   const done = new Set<NodeName>([self.node]);
-  while (!missing.isOver()) {
+  while (!target.isCanceled()) {
     // The configuration is read again in each pass, because the members may change.
-    const config = missing.acceptor.config as Config;
+    const config = target.acceptor.config as Config;
     for (const { name } of config.members) {
       if (done.size >= transferQuorum(config)) return;
       const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
-      if (!done.has(name) && (await lookThrough(self, acceptor, missing))) done.add(name);
+      if (!done.has(name) && (await compareWithMember(self, acceptor, target))) done.add(name);
     }
-    await self.receive({ timeoutMs: AGAIN_MS, otherwise: null });
+    await self.receive({ timeoutMs: RETRY_MS, otherwise: null });
   }
 }
 
 /** Compares all entries of one member with the local table. Returns false if the member stops answering. */
-async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): Promise<boolean> {
+async function compareWithMember(self: Self, acceptor: RemoteName, target: CatchUpTarget): Promise<boolean> {
   try {
-    for (let from = 0; from < SHARDS && !missing.isOver();) {
+    for (let from = 0; from < SHARDS && !target.isCanceled();) {
       const request = { kind: 'keys', selector: null, from } as const;
-      const answer = await GenServer.call(acceptor, request, { self, timeoutMs: ANSWER_MS });
+      const answer = await GenServer.call(acceptor, request, { self, timeoutMs: REPLY_TIMEOUT_MS });
       if (answer === null) return false;
-      const { next, entries } = readPart(answer, from);
+      const { next, entries } = readKeysPage(answer, from);
       for (const [i, [key, theirs]] of entries.entries()) {
-        if ((i + 1) % ENTRIES_A_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
-        if (isBehind(missing.acceptor.keys.peek(key), theirs)) missing.fetch(key, theirs.acceptedAt);
+        if ((i + 1) % ENTRIES_PER_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
+        if (isBehind(target.acceptor.keys.peek(key), theirs)) target.fetch(key, theirs.acceptedAt);
       }
       from = next;
       await self.receive({ timeoutMs: PAUSE_MS, otherwise: null });
@@ -72,7 +72,7 @@ async function lookThrough(self: Self, acceptor: RemoteName, missing: Missing): 
     if (error instanceof CallError) return false;
     if (!hasCode(error, 'bad_frame')) throw error;
     const [name, node] = acceptor;
-    tellTrouble(
+    logStoreError(
       innerOf(self).scheduler,
       'bucket_error',
       `${name.name} cannot catch up from ${node.name}: ${messageOf(error)}`,

@@ -25,7 +25,7 @@ import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
 import type { KeyTable } from '../../storage/keys/key-table.ts';
 import { BoundKeys } from './bound-keys.ts';
-import { MassEnds, type Eraser } from './mass-ends.ts';
+import { MassExpiry, type Eraser } from './mass-ends.ts';
 
 /** The parts of an acceptor that `LifetimeWatch` uses. */
 export interface AcceptorAccess {
@@ -34,7 +34,7 @@ export interface AcceptorAccess {
   readonly effects: AcceptorEffect[];
   readonly slicer: TimeSlicer;
   /** Applies the effects now. Timer callbacks must call it. */
-  carryOut(): void;
+  applyEffects(): void;
 }
 
 const isAnyNodeDown = isNodeDown();
@@ -48,10 +48,10 @@ const isAnyDown = isDown();
 const SLOTS_MS: readonly number[] = [2 ** 20, 2 ** 11];
 
 /** Timers use the monotonic clock. They are reset when the system clock has jumped ahead of it by this much. */
-const AHEAD_MS_MAX = 500;
+const CLOCK_JUMP_MS_MAX = 500;
 
 /** The system times at which a key that expires at `until` is checked, earliest first. */
-function momentsOf(until: number): number[] {
+function checkTimesOf(until: number): number[] {
   return [...SLOTS_MS.map((widthMs) => (Math.floor(until / widthMs) - 1 / 4) * widthMs), until];
 }
 
@@ -59,7 +59,7 @@ function momentsOf(until: number): number[] {
  * Groups keys by the process, node, time or key that they are bound to. Each group has one monitor or timer, which is
  * removed with the group's last key.
  */
-class Causes<Id, Watch> {
+class OwnerGroups<Id, Watch> {
   readonly all: SteadyMap<Id, { readonly keys: BoundKeys; watch: Watch }> = new SteadyMap();
   readonly #unwatch: (watch: Watch) => void;
 
@@ -68,17 +68,17 @@ class Causes<Id, Watch> {
   }
 
   keysOf(id: Id, watch: () => Watch): BoundKeys {
-    let cause = this.all.get(id);
-    if (cause === undefined) this.all.set(id, (cause = { keys: new BoundKeys(), watch: watch() }));
-    return cause.keys;
+    let group = this.all.get(id);
+    if (group === undefined) this.all.set(id, (group = { keys: new BoundKeys(), watch: watch() }));
+    return group.keys;
   }
 
   drop(id: Id, key: Key): void {
-    const cause = this.all.get(id);
-    cause?.keys.delete(key);
-    if (cause?.keys.isEmpty !== true) return;
+    const group = this.all.get(id);
+    group?.keys.delete(key);
+    if (group?.keys.isEmpty !== true) return;
     this.all.delete(id);
-    this.#unwatch(cause.watch);
+    this.#unwatch(group.watch);
   }
 
   /**
@@ -105,23 +105,23 @@ export class LifetimeWatch {
   readonly #env: Env;
   readonly #self: Self;
   readonly #acceptor: AcceptorAccess;
-  readonly #upkeep: Eraser & Spreader;
-  readonly #pids = new Causes<string, Ref>((ref) => this.#self.demonitor(ref));
-  readonly #nodes = new Causes<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
-  readonly #times = new Causes<number, TimerHandle>((timer) => timer.cancel());
+  readonly #maintenance: Eraser & Spreader;
+  readonly #pids = new OwnerGroups<string, Ref>((ref) => this.#self.demonitor(ref));
+  readonly #nodes = new OwnerGroups<NodeName, Atom>((node) => this.#self.monitorNode(node, false));
+  readonly #times = new OwnerGroups<number, TimerHandle>((timer) => timer.cancel());
   /** The keys that are bound to another key, grouped by that key and then by its incarnation. */
-  readonly #others: Map<Key, Causes<string, Ballot>> = new KeyMap();
-  readonly #over: OverdueKeys = new OverdueKeys();
-  readonly #masses: MassEnds;
+  readonly #parentKeys: Map<Key, OwnerGroups<string, Ballot>> = new KeyMap();
+  readonly #overdue: OverdueKeys = new OverdueKeys();
+  readonly #massExpiry: MassExpiry;
   /** The smallest difference between system time and monotonic time at which a timer was set. */
   #offsetMs = Infinity;
 
-  constructor(env: Env, self: Self, acceptor: AcceptorAccess, upkeep: Eraser & Spreader) {
+  constructor(env: Env, self: Self, acceptor: AcceptorAccess, maintenance: Eraser & Spreader) {
     this.#env = env;
     this.#self = self;
     this.#acceptor = acceptor;
-    this.#upkeep = upkeep;
-    this.#masses = new MassEnds(env, acceptor.core, upkeep, (key, life) => this.#over.add(key, life));
+    this.#maintenance = maintenance;
+    this.#massExpiry = new MassExpiry(env, acceptor.core, maintenance, (key, life) => this.#overdue.add(key, life));
   }
 
   /** Watches the key's new lifetime `bind`, and stops watching its previous lifetime `before`. */
@@ -133,27 +133,27 @@ export class LifetimeWatch {
     if (pid !== undefined) this.#pids.keysOf(pid.key, () => this.#self.monitor(pid)).add(key, life);
     if (node !== null) this.#watchNode(key, life, node);
     if (until !== null) this.#watchTime(key, life, until);
-    if (bind.key !== null) this.#watchOther(key, life, bind.key.key, bind.key.created);
+    if (bind.key !== null) this.#watchParent(key, life, bind.key.key, bind.key.created);
   }
 
   /** Returns true for any DOWN or nodedown message, even if no key is bound to its subject any more. */
   onMessage(message: unknown): boolean {
     if (isAnyDown(message)) {
       const id = isPid(message.object) ? message.object.key : '';
-      if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#onEnd(this.#pids, id);
-    } else if (isAnyNodeDown(message)) this.#onEnd(this.#nodes, message[1].name);
+      if (this.#pids.all.get(id)?.watch.equals(message.ref) === true) this.#onOwnerEnded(this.#pids, id);
+    } else if (isAnyNodeDown(message)) this.#onOwnerEnded(this.#nodes, message[1].name);
     else return false;
     return true;
   }
 
   /** Must be called before a Prepare is answered, so that the promise includes any deferred observation of the key. */
   onPrepare(key: Key): void {
-    this.#masses.onPrepare(key);
+    this.#massExpiry.onPrepare(key);
   }
 
   /** Called when a value of the key is chosen or the key is purged. Keys that are bound to it may have ended. */
   onKeyChanged(key: Key): void {
-    this.#lookAtOther(key);
+    this.#checkParent(key);
   }
 
   /**
@@ -162,22 +162,22 @@ export class LifetimeWatch {
   sweep(connected: number): void {
     const { slicer, effects, core } = this.#acceptor;
     const spread = new KeyMap<true>();
-    slicer.sweep(this.#over, this.#over.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
-      if (life === null || this.#upkeep.willErase(key)) return;
+    slicer.sweep(this.#overdue, this.#overdue.sweep(`${core.epoch} ${core.active} ${connected}`), ([key, life]) => {
+      if (life === null || this.#maintenance.willErase(key)) return;
       const cell = this.#table.peek(key)?.cell ?? null;
-      if (!hasLife(cell, life)) return this.#over.delete(key);
+      if (!hasLife(cell, life)) return this.#overdue.delete(key);
       effects.push({ kind: 'eraseSoon', key, life });
       // The erase needs a majority of observers, and other members may have missed the deletion of the parent key.
       const other = cell?.bind?.key?.key;
-      if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#upkeep.spread(other);
+      if (other !== undefined && !spread.has(other) && spread.set(other, true)) this.#maintenance.spread(other);
     });
-    slicer.sweep(this.#others, this.#others.keys(), (other) => this.#lookAtOther(other));
-    this.#followClock();
+    slicer.sweep(this.#parentKeys, this.#parentKeys.keys(), (other) => this.#checkParent(other));
+    this.#adjustToClockJump();
   }
 
   close(): void {
     this.#times.clear();
-    this.#masses.clear();
+    this.#massExpiry.clear();
     if (!this.#self.signal.aborted) for (const monitored of [this.#pids, this.#nodes]) monitored.clear();
   }
 
@@ -185,9 +185,9 @@ export class LifetimeWatch {
     return this.#acceptor.core.keys as KeyTable;
   }
 
-  #onEnd<Watch>(causes: Causes<string, Watch>, id: string): void {
-    const keys = causes.take(id);
-    if (!this.#masses.take(id, keys)) this.#observeAll(keys);
+  #onOwnerEnded<Watch>(groups: OwnerGroups<string, Watch>, id: string): void {
+    const keys = groups.take(id);
+    if (!this.#massExpiry.take(id, keys)) this.#observeAll(keys);
   }
 
   #observeAll(keys: Iterable<[Key, Ballot]>): void {
@@ -198,30 +198,30 @@ export class LifetimeWatch {
   #observe(key: Key, life: Ballot): void {
     const { core, effects } = this.#acceptor;
     if (!hasLife(core.keys.get(key)?.cell ?? null, life)) return;
-    this.#over.add(key, life);
+    this.#overdue.add(key, life);
     observe(core, key, life, effects);
   }
 
-  #watchOther(key: Key, life: Ballot, other: Key, created: Ballot): void {
-    const incarnations = this.#others.get(other) ?? new Causes<string, Ballot>(() => undefined);
-    this.#others.set(other, incarnations);
+  #watchParent(key: Key, life: Ballot, other: Key, created: Ballot): void {
+    const incarnations = this.#parentKeys.get(other) ?? new OwnerGroups<string, Ballot>(() => undefined);
+    this.#parentKeys.set(other, incarnations);
     incarnations.keysOf(describeBallot(created), () => created).add(key, life);
-    this.#lookAtOther(other);
+    this.#checkParent(other);
   }
 
-  #lookAtOther(other: Key): void {
-    for (const { watch: created } of this.#others.get(other)?.all.values() ?? []) {
-      if (isIncarnationGone(this.#acceptor.core, other, created)) this.#onOtherGone(other, created);
+  #checkParent(other: Key): void {
+    for (const { watch: created } of this.#parentKeys.get(other)?.all.values() ?? []) {
+      if (isIncarnationGone(this.#acceptor.core, other, created)) this.#onParentGone(other, created);
     }
   }
 
-  #onOtherGone(other: Key, created: Ballot): void {
-    this.#observeAll(this.#others.get(other)?.take(describeBallot(created)) ?? []);
-    this.#forgetIfFree(other);
+  #onParentGone(other: Key, created: Ballot): void {
+    this.#observeAll(this.#parentKeys.get(other)?.take(describeBallot(created)) ?? []);
+    this.#dropParentIfUnused(other);
   }
 
-  #forgetIfFree(other: Key): void {
-    if (this.#others.get(other)?.all.size === 0) this.#others.delete(other);
+  #dropParentIfUnused(other: Key): void {
+    if (this.#parentKeys.get(other)?.all.size === 0) this.#parentKeys.delete(other);
   }
 
   #watchNode(key: Key, life: Ballot, node: NodeName): void {
@@ -235,7 +235,7 @@ export class LifetimeWatch {
   /** Uses a timer even if the time has passed, so that the end is not recorded inside the step that stored the cell. */
   #watchTime(key: Key, life: Ballot, until: number): void {
     const nowMs = this.#env.systemTime();
-    const atMs = momentsOf(until).find((moment) => moment > nowMs) ?? nowMs;
+    const atMs = checkTimesOf(until).find((moment) => moment > nowMs) ?? nowMs;
     this.#times.keysOf(atMs, () => this.#timerFor(atMs, nowMs)).add(key, life);
   }
 
@@ -245,13 +245,13 @@ export class LifetimeWatch {
   }
 
   /** Resets the timers if the system clock was set forward or the machine was suspended. */
-  #followClock(): void {
-    if (this.#env.systemTime() - this.#env.now() - this.#offsetMs < AHEAD_MS_MAX) return;
+  #adjustToClockJump(): void {
+    if (this.#env.systemTime() - this.#env.now() - this.#offsetMs < CLOCK_JUMP_MS_MAX) return;
     this.#offsetMs = Infinity;
-    this.#acceptor.slicer.each([...this.#times.all], ([atMs, cause]) => {
-      if (cause !== this.#times.all.get(atMs)) return;
-      cause.watch.cancel();
-      cause.watch = this.#timerFor(atMs, this.#env.systemTime());
+    this.#acceptor.slicer.each([...this.#times.all], ([atMs, group]) => {
+      if (group !== this.#times.all.get(atMs)) return;
+      group.watch.cancel();
+      group.watch = this.#timerFor(atMs, this.#env.systemTime());
     });
   }
 
@@ -262,27 +262,27 @@ export class LifetimeWatch {
       if (bind.until > this.#env.systemTime()) this.#watchTime(key, life, bind.until);
       else this.#observe(key, life);
     });
-    this.#acceptor.carryOut();
+    this.#acceptor.applyEffects();
   }
 
   #drop(key: Key, bind: Bind): void {
     const { pid, anchor, node, until, key: other } = bind;
-    this.#over.delete(key);
-    this.#masses.drop(key, bind);
+    this.#overdue.delete(key);
+    this.#massExpiry.drop(key, bind);
     const owner = pid ?? anchor;
     if (owner !== undefined) this.#pids.drop(owner.key, key);
     if (node !== null) this.#nodes.drop(node, key);
-    if (until !== null) for (const atMs of momentsOf(until)) this.#times.drop(atMs, key);
+    if (until !== null) for (const atMs of checkTimesOf(until)) this.#times.drop(atMs, key);
     if (other === null) return;
-    this.#others.get(other.key)?.drop(describeBallot(other.created), key);
-    this.#forgetIfFree(other.key);
+    this.#parentKeys.get(other.key)?.drop(describeBallot(other.created), key);
+    this.#dropParentIfUnused(other.key);
   }
 }
 
 /** The most sweeps between two attempts to erase a key. */
 const RETRY_SWEEPS_MAX = 1024;
 
-interface Ended {
+interface OverdueKey {
   readonly life: Ballot;
   /** The number of the last sweep before the end was observed. */
   readonly since: number;
@@ -295,7 +295,7 @@ interface Ended {
  * (PROTOCOL.md, 5.2).
  */
 class OverdueKeys {
-  readonly #keys: Map<Key, Ended> = new KeyMap();
+  readonly #keys: Map<Key, OverdueKey> = new KeyMap();
   #sweeps = 0;
   #members = '';
   #changedAt = 0;

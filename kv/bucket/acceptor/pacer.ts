@@ -3,23 +3,23 @@
  * non-voting node cannot predict that. After a large reply, further requests from the same node wait in FIFO order
  * until the event loop has had a turn and the connection has drained.
  */
-import { innerOf, Line, nameAtom, tuple2 } from '../../../runtime/internal.ts';
+import { innerOf, FifoSet, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import type { Atom, Self } from '../../../runtime/index.ts';
 import { awaitDrain } from '../../common/waiting.ts';
 import type { RequestBatch } from '../wire.ts';
 
 /** The acceptor's process sends `{ RESUME, Node }` to itself when the requests of that node may continue. */
-export const GO_ON: Atom = nameAtom('$go_on');
+export const RESUME: Atom = nameAtom('$go_on');
 /** The most queued request bytes per node. Further requests are dropped, because their replies could take gigabytes. */
 const WAITING_BYTES_MAX = 64 << 20;
-const REST_MS_MAX = 1000;
-const BATCH_BYTES = 1024;
-const BATCHES_IN_A_TURN = 16;
+const PAUSE_MS_MAX = 1000;
+const BATCH_OVERHEAD_BYTES = 1024;
+const BATCHES_PER_TURN = 16;
 
 interface Waiting {
   /** The unanswered rest of a partly answered batch. */
   rest: RequestBatch | undefined;
-  readonly line: Line<RequestBatch>;
+  readonly queue: FifoSet<RequestBatch>;
   bytes: number;
 }
 
@@ -42,32 +42,32 @@ export class Pacer {
     const waiting = this.#waiting.get(node);
     if (waiting === undefined) {
       const rest = this.#answer(batch);
-      if (rest !== undefined) this.#pause(node, { rest, line: new Line(), bytes: 0 });
+      if (rest !== undefined) this.#pause(node, { rest, queue: new FifoSet(), bytes: 0 });
       return true;
     }
     if (waiting.bytes > WAITING_BYTES_MAX) return false;
-    waiting.line.add(batch);
-    waiting.bytes += BATCH_BYTES + batch.bytes.length;
+    waiting.queue.add(batch);
+    waiting.bytes += BATCH_OVERHEAD_BYTES + batch.bytes.length;
     return true;
   }
 
-  goOn(node: Atom): void {
+  resume(node: Atom): void {
     const waiting = this.#waiting.get(node);
     this.#waiting.delete(node);
     // Queued requests are discarded if their node has disconnected.
     if (waiting === undefined || !innerOf(this.#self).scheduler.outside.nodes().includes(node)) return;
     try {
-      for (let i = 0; i < BATCHES_IN_A_TURN && this.#answerNext(waiting); i++);
+      for (let i = 0; i < BATCHES_PER_TURN && this.#answerNext(waiting); i++);
     } finally {
-      if (waiting.rest !== undefined || waiting.line.size > 0) this.#pause(node, waiting);
+      if (waiting.rest !== undefined || waiting.queue.size > 0) this.#pause(node, waiting);
     }
   }
 
   /** Answers the next batch. Returns false if there was none, or if its reply was large. */
   #answerNext(waiting: Waiting): boolean {
-    const batch = waiting.rest ?? waiting.line.first;
+    const batch = waiting.rest ?? waiting.queue.first;
     if (batch === undefined) return false;
-    if (waiting.line.delete(batch)) waiting.bytes -= BATCH_BYTES + batch.bytes.length;
+    if (waiting.queue.delete(batch)) waiting.bytes -= BATCH_OVERHEAD_BYTES + batch.bytes.length;
     waiting.rest = undefined; // Cleared first, because a malformed batch throws.
     waiting.rest = this.#answer(batch);
     return waiting.rest === undefined;
@@ -77,7 +77,7 @@ export class Pacer {
     const self = this.#self;
     const { env, outside } = innerOf(self).scheduler;
     this.#waiting.set(node, waiting);
-    const wake = (): void => void (self.signal.aborted || self.send(self.pid, tuple2(GO_ON, node)));
-    void awaitDrain(env, REST_MS_MAX, () => outside.drained(node)).then(wake);
+    const wake = (): void => void (self.signal.aborted || self.send(self.pid, tuple2(RESUME, node)));
+    void awaitDrain(env, PAUSE_MS_MAX, () => outside.drained(node)).then(wake);
   }
 }

@@ -12,22 +12,22 @@ import type { TimerHandle } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
-import { isForgettable } from '../../paxos/change.ts';
+import { isPurgeable } from '../../paxos/change.ts';
 import { bytesOf } from '../../paxos/entries.ts';
 import type { Ballot, Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
 import type { Needs } from '../context.ts';
 
 /** The size of the entries that are scanned between two pauses. This is about 2,000 small entries. */
-const PIECE_BYTES = 128 * 1024;
+const SLICE_BYTES = 128 * 1024;
 const PAUSE_MS = 20;
 
 /** An entry that may need maintenance, and the time at which it was first seen in this state. */
-interface Suspect {
+interface Candidate {
   readonly acceptedAt: Ballot;
   readonly sinceMs: number;
 }
 
-export interface SweepChores {
+export interface SweepTasks {
   collect(key: Key, acceptedAt: Ballot): void;
   settle(key: Key, acceptedAt: Ballot): void;
 }
@@ -37,64 +37,64 @@ type Shared = Needs<'env' | 'sweepTimes' | 'proposer'>;
 export class Sweep {
   readonly #shared: Shared;
   readonly #acceptor: Acceptor;
-  readonly #chores: SweepChores;
-  #suspects: Map<Key, Suspect> = new KeyMap();
-  #found: Map<Key, Suspect> = new KeyMap();
+  readonly #tasks: SweepTasks;
+  #previousCandidates: Map<Key, Candidate> = new KeyMap();
+  #candidates: Map<Key, Candidate> = new KeyMap();
   /** The position of the scan in progress, or null between scans. */
-  #at: Iterator<KeyedEntry> | null = null;
+  #cursor: Iterator<KeyedEntry> | null = null;
   #timer: TimerHandle | null = null;
 
-  constructor(shared: Shared, acceptor: Acceptor, chores: SweepChores) {
+  constructor(shared: Shared, acceptor: Acceptor, tasks: SweepTasks) {
     this.#shared = shared;
     this.#acceptor = acceptor;
-    this.#chores = chores;
+    this.#tasks = tasks;
   }
 
   /** Starts a scan unless one is in progress. */
   begin(): void {
-    if (this.#at !== null || !this.#acceptor.active) return;
-    this.#at = this.#acceptor.keys.unsettled();
-    this.#piece();
+    if (this.#cursor !== null || !this.#acceptor.active) return;
+    this.#cursor = this.#acceptor.keys.unsettled();
+    this.#scanSlice();
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  readonly #piece = (): void => {
+  readonly #scanSlice = (): void => {
     this.#timer = null;
     const nowMs = this.#shared.env.now();
-    const canForget = this.#shared.proposer?.isWhole() === true;
-    let left = PIECE_BYTES;
-    for (let next = this.#at?.next(); next?.done === false; next = this.#at?.next()) {
+    const canPurge = this.#shared.proposer?.areAllConnected() === true;
+    let left = SLICE_BYTES;
+    for (let next = this.#cursor?.next(); next?.done === false; next = this.#cursor?.next()) {
       const [key, entry] = next.value;
-      const isOpen = entry.cell !== null && !entry.chosen;
-      const collects = canForget && isForgettable(entry.cell);
-      if (collects || isOpen) this.#suspect(key, entry, collects, nowMs);
+      const isUnsettled = entry.cell !== null && !entry.chosen;
+      const collects = canPurge && isPurgeable(entry.cell);
+      if (collects || isUnsettled) this.#consider(key, entry, collects, nowMs);
       left -= bytesOf(key, entry);
       if (left > 0) continue;
-      this.#timer = this.#shared.env.setTimer(PAUSE_MS, this.#piece, true);
+      this.#timer = this.#shared.env.setTimer(PAUSE_MS, this.#scanSlice, true);
       return;
     }
     this.#end();
   };
 
-  #suspect(key: Key, { acceptedAt }: Entry, collects: boolean, nowMs: number): void {
-    const before = this.#suspects.get(key);
+  #consider(key: Key, { acceptedAt }: Entry, collects: boolean, nowMs: number): void {
+    const before = this.#previousCandidates.get(key);
     // Only acceptances are compared. If promises counted, repeated Prepares could keep the entry forever.
     const isSame = before !== undefined && sameBallot(before.acceptedAt, acceptedAt);
     const { collectAfterMs, settleAfterMs } = this.#shared.sweepTimes;
     const isDue = isSame && nowMs - before.sinceMs >= (collects ? collectAfterMs : settleAfterMs);
     // The wait restarts when a task is scheduled, so that a failed task is repeated later.
-    this.#found.set(key, isSame && !isDue ? before : { acceptedAt, sinceMs: nowMs });
+    this.#candidates.set(key, isSame && !isDue ? before : { acceptedAt, sinceMs: nowMs });
     if (!isDue) return;
-    if (collects) this.#chores.collect(key, acceptedAt);
-    else this.#chores.settle(key, acceptedAt);
+    if (collects) this.#tasks.collect(key, acceptedAt);
+    else this.#tasks.settle(key, acceptedAt);
   }
 
   #end(): void {
-    this.#at = null;
-    this.#suspects = this.#found;
-    this.#found = new KeyMap();
+    this.#cursor = null;
+    this.#previousCandidates = this.#candidates;
+    this.#candidates = new KeyMap();
   }
 }

@@ -20,28 +20,28 @@ import { eraseDelayMs, rankOf } from '../../paxos/lifetimes.ts';
 import type { Ballot, Key } from '../../paxos/messages.ts';
 import { createCollect, createErase, createSettle, type Operation } from '../../paxos/operation.ts';
 import type { Storage } from '../../storage/storage.ts';
-import type { LocalUpkeep, Needs } from '../context.ts';
+import type { LocalMaintenance, Needs } from '../context.ts';
 import { ABSENT, type Settle, type Settled } from '../requests.ts';
 import { Sweep } from './sweep.ts';
 
-const AT_ONCE = 192;
+const CONCURRENT_TASKS_MAX = 192;
 /** The target for the total size of the fetches in flight. Each fetch makes all members write the value again. */
 const FETCH_BYTES = 1 << 20;
 /** The most tasks examined per event loop turn. Tasks that are no longer needed finish synchronously, in any number. */
-const LOOKS_MAX = 512;
+const TASKS_PER_TURN = 512;
 /** Due times are rounded up to a multiple of this, so that tasks are batched. */
 const SLOT_MS = 5;
 /**
  * The extra delay per rank for each queued task. With a long queue, all members would otherwise erase the same keys.
  */
-const ERASE_MS = 0.01;
+const STAGGER_MS_PER_TASK = 0.01;
 const DEADLINE_MS = 5000;
 /** The pause after a failed fetch. Without a quorum, all fetches would otherwise fail in a tight loop. */
-const FETCH_AGAIN_MS = 1000;
+const FETCH_RETRY_MS = 1000;
 /** The longest random delay before a fetch, or before collecting the promises that an attempt left behind. */
-const LITTER_MS = 400;
+const JITTER_MS = 400;
 
-type Chore =
+type Task =
   | { readonly kind: 'erase'; readonly key: Key; readonly life: Ballot }
   /** Garbage-collects the key, unless the local acceptance is no longer the one at `acceptedAt`. */
   | { readonly kind: 'collect'; readonly key: Key; readonly acceptedAt: Ballot }
@@ -53,25 +53,25 @@ type Chore =
 
 type Shared = Needs<'env' | 'sweepTimes' | 'proposer'>;
 
-export class Upkeep implements LocalUpkeep {
+export class Maintenance implements LocalMaintenance {
   readonly #shared: Shared;
   readonly #storage: Storage;
   readonly #acceptor: Acceptor;
   readonly #sweep: Sweep;
   /** The newest pending task of each key, except for fetches. It replaces any older task of that key. */
-  readonly #wanted: Map<Key, Chore> = new KeyMap();
+  readonly #pending: Map<Key, Task> = new KeyMap();
   /**
    * The pending fetches. They are kept apart because a failed fetch leaves a promise behind, and the task that collects
    * this promise must not replace the retry.
    */
-  readonly #missing: Map<Key, Chore> = new KeyMap();
+  readonly #pendingFetches: Map<Key, Task> = new KeyMap();
   /** The scheduled tasks by due time. */
-  readonly #slots: Map<number, Chore[]> = new Map();
-  #due: Chore[] = [];
+  readonly #slots: Map<number, Task[]> = new Map();
+  #due: Task[] = [];
   #next = 0;
   #running = 0;
   /** The fetches that are due. They have their own queue, so that they do not delay other tasks. */
-  readonly #fetches: Fifo<Chore> = new Fifo();
+  readonly #dueFetches: Fifo<Task> = new Fifo();
   #fetching = 0;
   /** The limit on concurrent fetches. Value sizes are not known in advance, so it grows while the values are small. */
   #fetchingMax = 1;
@@ -85,37 +85,37 @@ export class Upkeep implements LocalUpkeep {
     this.#storage = storage;
     this.#acceptor = acceptor;
     this.#sweep = new Sweep(shared, acceptor, {
-      collect: (key, acceptedAt) => this.#want({ kind: 'collect', key, acceptedAt }, this.#rankDelayMs(key)),
-      settle: (key, acceptedAt) => this.#want({ kind: 'settle', key, acceptedAt }, this.#rankDelayMs(key)),
+      collect: (key, acceptedAt) => this.#schedule({ kind: 'collect', key, acceptedAt }, this.#rankDelayMs(key)),
+      settle: (key, acceptedAt) => this.#schedule({ kind: 'settle', key, acceptedAt }, this.#rankDelayMs(key)),
     });
   }
 
   get size(): number {
-    return this.#wanted.size + this.#missing.size + this.#running;
+    return this.#pending.size + this.#pendingFetches.size + this.#running;
   }
 
   /** Whether another task would start at once. */
-  get hasRoom(): boolean {
-    return this.#running + this.#due.length - this.#next < AT_ONCE;
+  get hasCapacity(): boolean {
+    return this.#running + this.#due.length - this.#next < CONCURRENT_TASKS_MAX;
   }
 
   willErase(key: Key): boolean {
-    return this.#wanted.get(key)?.kind === 'erase';
+    return this.#pending.get(key)?.kind === 'erase';
   }
 
   eraseSoon(key: Key, life: Ballot): void {
     if (this.willErase(key)) return;
     const delayMs = this.#rankDelayMs(key);
-    const { config, place } = this.#acceptor;
-    const apartMs = config === null ? 0 : rankOf(config, place, key) * this.#wanted.size * ERASE_MS;
-    this.#want({ kind: 'erase', key, life }, delayMs + apartMs);
+    const { config, memberIndex: place } = this.#acceptor;
+    const staggerMs = config === null ? 0 : rankOf(config, place, key) * this.#pending.size * STAGGER_MS_PER_TASK;
+    this.#schedule({ kind: 'erase', key, life }, delayMs + staggerMs);
   }
 
   /** Schedules an erase without the delay by rank, for a caller that has already waited. */
   eraseNow(key: Key, life: Ballot): void {
-    const chore: Chore = { kind: 'erase', key, life };
-    this.#wanted.set(key, chore);
-    this.#due.push(chore);
+    const task: Task = { kind: 'erase', key, life };
+    this.#pending.set(key, task);
+    this.#due.push(task);
     this.#work();
   }
 
@@ -126,16 +126,16 @@ export class Upkeep implements LocalUpkeep {
   collectLater(key: Key): void {
     const entry = this.#acceptor.keys.get(key);
     if (entry === undefined) return;
-    this.#want({ kind: 'collect', key, acceptedAt: entry.acceptedAt }, this.#shared.env.random() * LITTER_MS);
+    this.#schedule({ kind: 'collect', key, acceptedAt: entry.acceptedAt }, this.#shared.env.random() * JITTER_MS);
   }
 
   /** Fetches a value that other members accepted while this member was away. */
   fetchLater(key: Key, acceptedAt: Ballot): void {
-    this.#want({ kind: 'fetch', key, acceptedAt }, this.#shared.env.random() * LITTER_MS);
+    this.#schedule({ kind: 'fetch', key, acceptedAt }, this.#shared.env.random() * JITTER_MS);
   }
 
   spread(key: Key): void {
-    if (!this.#wanted.has(key)) this.#want({ kind: 'spread', key }, this.#rankDelayMs(key));
+    if (!this.#pending.has(key)) this.#schedule({ kind: 'spread', key }, this.#rankDelayMs(key));
   }
 
   sweep(): void {
@@ -149,21 +149,21 @@ export class Upkeep implements LocalUpkeep {
   }
 
   #rankDelayMs(key: Key): number {
-    const { config, place } = this.#acceptor;
+    const { config, memberIndex: place } = this.#acceptor;
     return config === null ? 0 : eraseDelayMs(config, place, key, this.#shared.env.random());
   }
 
-  #rivalsOf({ kind }: Chore): Map<Key, Chore> {
-    return kind === 'fetch' ? this.#missing : this.#wanted;
+  #pendingMapOf({ kind }: Task): Map<Key, Task> {
+    return kind === 'fetch' ? this.#pendingFetches : this.#pending;
   }
 
-  #want(chore: Chore, delayMs: number): void {
-    if (this.#isClosed || this.#rivalsOf(chore).get(chore.key)?.kind === chore.kind) return;
-    this.#rivalsOf(chore).set(chore.key, chore);
+  #schedule(task: Task, delayMs: number): void {
+    if (this.#isClosed || this.#pendingMapOf(task).get(task.key)?.kind === task.kind) return;
+    this.#pendingMapOf(task).set(task.key, task);
     const dueMs = Math.ceil((this.#shared.env.now() + delayMs) / SLOT_MS) * SLOT_MS;
     const known = this.#slots.get(dueMs);
-    if (known === undefined) this.#slots.set(dueMs, [chore]);
-    else known.push(chore);
+    if (known === undefined) this.#slots.set(dueMs, [task]);
+    else known.push(task);
     this.#arm(dueMs);
   }
 
@@ -177,10 +177,10 @@ export class Upkeep implements LocalUpkeep {
   readonly #onTime = (): void => {
     this.#timerMs = Infinity;
     const nowMs = this.#shared.env.now();
-    for (const [dueMs, chores] of this.#slots) {
+    for (const [dueMs, tasks] of this.#slots) {
       if (dueMs > nowMs) continue;
       this.#slots.delete(dueMs);
-      for (const chore of chores) this.#due.push(chore);
+      for (const task of tasks) this.#due.push(task);
     }
     if (this.#slots.size > 0) this.#arm(Math.min(...this.#slots.keys()));
     this.#work();
@@ -189,15 +189,15 @@ export class Upkeep implements LocalUpkeep {
   #work(): void {
     if (this.#isWorking) return; // Without a quorum, a task finishes synchronously and calls this method again.
     this.#isWorking = true;
-    for (let left = LOOKS_MAX; this.#running < AT_ONCE && !this.#isClosed; left--) {
-      if (left === 0) return this.#shared.env.yieldTurn(this.#workOn);
+    for (let left = TASKS_PER_TURN; this.#running < CONCURRENT_TASKS_MAX && !this.#isClosed; left--) {
+      if (left === 0) return this.#shared.env.yieldTurn(this.#resumeWork);
       const isDue = this.#next < this.#due.length;
       const mayFetch = this.#fetching < this.#fetchingMax;
-      const chore = isDue ? this.#due[this.#next++] : mayFetch ? this.#fetches.shift() : undefined;
-      if (chore === undefined) break;
-      if (this.#rivalsOf(chore).get(chore.key) !== chore) continue; // A newer task has replaced this one.
-      if (isDue && chore.kind === 'fetch') this.#fetches.push(chore);
-      else this.#begin(chore);
+      const task = isDue ? this.#due[this.#next++] : mayFetch ? this.#dueFetches.shift() : undefined;
+      if (task === undefined) break;
+      if (this.#pendingMapOf(task).get(task.key) !== task) continue; // A newer task has replaced this one.
+      if (isDue && task.kind === 'fetch') this.#dueFetches.push(task);
+      else this.#begin(task);
     }
     this.#isWorking = false;
     if (this.#next < this.#due.length) return;
@@ -205,36 +205,36 @@ export class Upkeep implements LocalUpkeep {
     this.#next = 0;
   }
 
-  readonly #workOn = (): void => {
+  readonly #resumeWork = (): void => {
     this.#isWorking = false;
     this.#work();
   };
 
-  #begin(chore: Chore): void {
-    this.#rivalsOf(chore).delete(chore.key);
+  #begin(task: Task): void {
+    this.#pendingMapOf(task).delete(task.key);
     const { proposer } = this.#shared;
-    if (!this.#isNeeded(chore)) return;
-    if (chore.kind === 'collect' && proposer?.isWhole() !== true) return; // Purging needs all members to be connected.
+    if (!this.#isNeeded(task)) return;
+    if (task.kind === 'collect' && proposer?.areAllConnected() !== true) return; // Purging needs all members to be connected.
     this.#running += 1;
-    if (chore.kind === 'fetch') this.#fetching += 1;
-    if (proposer === null) return this.#onDone(chore, ABSENT);
-    proposer.run(operationOf(chore, this.#shared.env, (settled) => this.#onDone(chore, settled)));
+    if (task.kind === 'fetch') this.#fetching += 1;
+    if (proposer === null) return this.#onDone(task, ABSENT);
+    proposer.run(operationOf(task, this.#shared.env, (settled) => this.#onDone(task, settled)));
   }
 
-  #onDone(chore: Chore, settled: Settled): void {
+  #onDone(task: Task, settled: Settled): void {
     this.#running -= 1;
-    if (chore.kind === 'fetch') this.#onFetched(chore, settled);
+    if (task.kind === 'fetch') this.#onFetched(task, settled);
     this.#work();
   }
 
-  #onFetched(chore: Chore, settled: Settled): void {
+  #onFetched(task: Task, settled: Settled): void {
     if (settled.kind !== 'ok') {
       this.#fetchingMax = 1;
-      this.#want(chore, 0);
-      return void this.#shared.env.setTimer(FETCH_AGAIN_MS, this.#fetchNext, true);
+      this.#schedule(task, 0);
+      return void this.#shared.env.setTimer(FETCH_RETRY_MS, this.#fetchNext, true);
     }
     const fitting = FETCH_BYTES / valueBytes(settled.cell);
-    this.#fetchingMax = Math.max(1, Math.min(AT_ONCE, this.#fetchingMax + 1, Math.floor(fitting)));
+    this.#fetchingMax = Math.max(1, Math.min(CONCURRENT_TASKS_MAX, this.#fetchingMax + 1, Math.floor(fitting)));
     // The other members form a quorum without this one. If its disk is slower than theirs, fetching at their pace would
     // make the unsynced data grow without bound.
     if (this.#storage.pendingBytes < FETCH_BYTES) this.#fetchNext();
@@ -246,33 +246,33 @@ export class Upkeep implements LocalUpkeep {
     this.#work();
   };
 
-  #isNeeded(chore: Chore): boolean {
-    const entry = this.#acceptor.keys.get(chore.key);
-    if (chore.kind === 'fetch') return entry === undefined || isLower(entry.acceptedAt, chore.acceptedAt);
+  #isNeeded(task: Task): boolean {
+    const entry = this.#acceptor.keys.get(task.key);
+    if (task.kind === 'fetch') return entry === undefined || isLower(entry.acceptedAt, task.acceptedAt);
     if (entry === undefined) return false; // The key has been purged meanwhile.
-    switch (chore.kind) {
+    switch (task.kind) {
       case 'erase':
-        return hasLife(entry.cell, chore.life);
+        return hasLife(entry.cell, task.life);
       case 'collect':
-        return sameBallot(entry.acceptedAt, chore.acceptedAt);
+        return sameBallot(entry.acceptedAt, task.acceptedAt);
       case 'settle':
-        return !entry.chosen && sameBallot(entry.acceptedAt, chore.acceptedAt);
+        return !entry.chosen && sameBallot(entry.acceptedAt, task.acceptedAt);
       case 'spread':
         return true;
     }
   }
 }
 
-function operationOf(chore: Chore, env: Env, tag: Settle): Operation {
+function operationOf(task: Task, env: Env, tag: Settle): Operation {
   const settings = { deadlineMs: env.now() + DEADLINE_MS, systemMs: env.systemTime(), tag };
-  switch (chore.kind) {
+  switch (task.kind) {
     case 'erase':
-      return createErase(chore.key, chore.life, settings);
+      return createErase(task.key, task.life, settings);
     case 'collect':
-      return createCollect(chore.key, settings);
+      return createCollect(task.key, settings);
     case 'settle':
     case 'spread':
     case 'fetch':
-      return createSettle(chore.key, settings);
+      return createSettle(task.key, settings);
   }
 }

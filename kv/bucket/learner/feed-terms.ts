@@ -11,7 +11,7 @@
 import { messageOf, nameAtom, NodeLocal, tuple3 } from '../../../runtime/internal.ts';
 import { isPid, isTagged, tuple, type Atom, type Pid } from '../../../runtime/index.ts';
 import { unlessUnreadable } from '../../errors.ts';
-import type { Fed, GapReason } from './learner.ts';
+import type { FeedEntry, GapReason } from './learner.ts';
 import {
   type FieldReader,
   fieldsOf,
@@ -30,15 +30,15 @@ const LEARNED: Atom = nameAtom('$learned');
 const TAKEN: Atom = nameAtom('$taken');
 const REASONS: readonly GapReason[] = ['restarted', 'overflow', 'missed', 'forgotten'];
 const CELL = 0;
-const FORGOTTEN = 1;
+const PURGED = 1;
 const GAP = 2;
 
-export function learnedTerm(id: number, list: readonly Fed[]): unknown {
+export function learnedTerm(id: number, list: readonly FeedEntry[]): unknown {
   const bytes = fieldsOf((writer) => {
     for (const one of list) {
       if (one.kind === 'gap') writer.u16(GAP * 256 + REASONS.indexOf(one.reason));
       else {
-        writer.u8(one.cell === null ? FORGOTTEN : CELL);
+        writer.u8(one.cell === null ? PURGED : CELL);
         writeText(writer, one.key);
         if (one.cell !== null) writeCell(writer, one.cell);
       }
@@ -48,7 +48,7 @@ export function learnedTerm(id: number, list: readonly Fed[]): unknown {
 }
 
 /** Cells never change, so a watcher on the same thread can share them. That saves encoding and checking each one. */
-export function sharedLearnedTerm(id: number, list: readonly Fed[]): unknown {
+export function sharedLearnedTerm(id: number, list: readonly FeedEntry[]): unknown {
   return tuple3(LEARNED, id, new NodeLocal(list));
 }
 
@@ -56,31 +56,31 @@ export function isLearnedTerm(term: unknown): term is readonly [Atom, number, un
   return isTagged(term, LEARNED, 3);
 }
 
-export interface Learned {
+export interface FeedMessage {
   /** The entries before the first invalid one. */
-  readonly list: readonly Fed[];
+  readonly list: readonly FeedEntry[];
   /** The number of entries in the message, which the watcher acknowledges to restore the feed's credit. */
   readonly count: number;
   /** The reason why `list` is incomplete, or null if it is complete. */
   readonly fault: string | null;
 }
 
-export function readLearned(bytes: unknown, selects: Selects): Learned {
+export function readLearned(bytes: unknown, selects: Selects): FeedMessage {
   if (bytes instanceof NodeLocal) {
-    const shared = bytes.value as readonly Fed[];
+    const shared = bytes.value as readonly FeedEntry[];
     return { list: shared, count: shared.length, fault: null };
   }
-  const list: Fed[] = [];
+  const list: FeedEntry[] = [];
   let count = 1;
   try {
-    const all = readAll(bytes, (reader) => readRest(reader, readFed));
+    const all = readAll(bytes, (reader) => readRest(reader, readFeedEntry));
     count = all.length;
-    for (const fed of all) {
-      if (fed.kind === 'cell') {
-        if (!selects(fed.key)) throw malformed('a watch feed contains a key that is not watched');
-        assertHeld(fed.key, fed.cell);
+    for (const entry of all) {
+      if (entry.kind === 'cell') {
+        if (!selects(entry.key)) throw malformed('a watch feed contains a key that is not watched');
+        assertHeld(entry.key, entry.cell);
       }
-      list.push(fed);
+      list.push(entry);
     }
     return { list, count, fault: null };
   } catch (error) {
@@ -88,21 +88,21 @@ export function readLearned(bytes: unknown, selects: Selects): Learned {
   }
 }
 
-function readFed(reader: FieldReader): Fed {
+function readFeedEntry(reader: FieldReader): FeedEntry {
   const code = reader.u8();
   if (code === GAP) {
     const reason = REASONS[reader.u8()];
     if (reason !== undefined) return { kind: 'gap', reason };
   }
-  if (code !== CELL && code !== FORGOTTEN) throw malformed('invalid entry in a watch feed');
+  if (code !== CELL && code !== PURGED) throw malformed('invalid entry in a watch feed');
   const key = readText(reader);
   return { kind: 'cell', key, cell: code === CELL ? readCell(reader) : null };
 }
 
-export function takenTerm(pid: Pid, id: number, count: number): unknown {
+export function ackTerm(pid: Pid, id: number, count: number): unknown {
   return tuple(TAKEN, pid, id, count);
 }
 
-export function isTakenTerm(term: unknown): term is readonly [Atom, Pid, number, number] {
+export function isAckTerm(term: unknown): term is readonly [Atom, Pid, number, number] {
   return isTagged(term, TAKEN, 4) && isPid(term[1]) && typeof term[2] === 'number' && typeof term[3] === 'number';
 }

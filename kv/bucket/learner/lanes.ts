@@ -4,12 +4,12 @@
  * byte budget, it pauses until the event loop has had a turn and the connection has drained.
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
-import { Line } from '../../../runtime/internal.ts';
+import { FifoSet } from '../../../runtime/internal.ts';
 import { awaitDrain } from '../../common/waiting.ts';
 
 /** The budget between two pauses: for this node, for another node, and for a connection that does not drain. */
-const BYTES = { near: 4 << 20, far: 1 << 20, full: 1 << 15 };
-const REST_MS_MAX = 200;
+const BUDGET_BYTES = { local: 4 << 20, remote: 1 << 20, full: 1 << 15 };
+const PAUSE_MS_MAX = 200;
 
 interface Sender {
   readonly node: Atom | null;
@@ -19,8 +19,8 @@ interface Sender {
   flush(): void;
 }
 
-interface Lane {
-  readonly line: Line<Sender>;
+interface SendQueue {
+  readonly senders: FifoSet<Sender>;
   /**
    * The budget until the end of the next pause. A large value makes it negative, and a full connection then needs many
    * pauses to repay it.
@@ -31,10 +31,10 @@ interface Lane {
 /** Resolves when the connection to the node has drained or closed. */
 export type Drained = (node: Atom) => Promise<void>;
 
-export class Lanes {
+export class SendQueues {
   readonly #env: Env;
   readonly #drained: Drained | undefined;
-  readonly #lanes: Map<Atom | null, Lane> = new Map();
+  readonly #queues: Map<Atom | null, SendQueue> = new Map();
 
   constructor(env: Env, drained?: Drained) {
     this.#env = env;
@@ -42,40 +42,43 @@ export class Lanes {
   }
 
   add(sender: Sender): void {
-    const lane = this.#lanes.get(sender.node) ?? this.#open(sender.node);
-    lane.line.add(sender);
-    sendSome(lane);
+    const queue = this.#queues.get(sender.node) ?? this.#open(sender.node);
+    queue.senders.add(sender);
+    sendSome(queue);
   }
 
   delete(sender: Sender): void {
-    this.#lanes.get(sender.node)?.line.delete(sender);
+    this.#queues.get(sender.node)?.senders.delete(sender);
   }
 
-  #open(node: Atom | null): Lane {
-    const lane: Lane = { line: new Line(), bytesLeft: node === null ? BYTES.near : BYTES.far };
-    this.#lanes.set(node, lane);
-    void this.#serve(node, lane, lane.bytesLeft);
-    return lane;
+  #open(node: Atom | null): SendQueue {
+    const queue: SendQueue = {
+      senders: new FifoSet(),
+      bytesLeft: node === null ? BUDGET_BYTES.local : BUDGET_BYTES.remote,
+    };
+    this.#queues.set(node, queue);
+    void this.#serve(node, queue, queue.bytesLeft);
+    return queue;
   }
 
-  async #serve(node: Atom | null, lane: Lane, most: number): Promise<void> {
+  async #serve(node: Atom | null, queue: SendQueue, budget: number): Promise<void> {
     const drained = async (): Promise<void> => (node === null ? undefined : this.#drained?.(node));
     for (;;) {
-      const hasRoom = await awaitDrain(this.#env, REST_MS_MAX, drained);
-      if (hasRoom && lane.line.size === 0) return void this.#lanes.delete(node);
-      lane.bytesLeft = hasRoom ? most : Math.min(0, lane.bytesLeft) + BYTES.full;
-      sendSome(lane);
+      const isDrained = await awaitDrain(this.#env, PAUSE_MS_MAX, drained);
+      if (isDrained && queue.senders.size === 0) return void this.#queues.delete(node);
+      queue.bytesLeft = isDrained ? budget : Math.min(0, queue.bytesLeft) + BUDGET_BYTES.full;
+      sendSome(queue);
     }
   }
 }
 
-function sendSome(lane: Lane): void {
-  const { line } = lane;
-  for (let sender = line.first; sender !== undefined && lane.bytesLeft > 0; sender = line.first) {
+function sendSome(queue: SendQueue): void {
+  const { senders } = queue;
+  for (let sender = senders.first; sender !== undefined && queue.bytesLeft > 0; sender = senders.first) {
     const before = sender.bytes;
-    line.delete(sender);
+    senders.delete(sender);
     sender.flush();
-    lane.bytesLeft -= before - sender.bytes;
-    if (sender.bytes > 0) line.add(sender);
+    queue.bytesLeft -= before - sender.bytes;
+    if (sender.bytes > 0) senders.add(sender);
   }
 }

@@ -16,13 +16,13 @@ import {
 import { isCount, isPid, union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { isExternal } from '../external.ts';
-import { isTakenTerm, learnedTerm, sharedLearnedTerm } from './feed-terms.ts';
-import { Feed, Learned, type Fed } from './learner.ts';
+import { isAckTerm, learnedTerm, sharedLearnedTerm } from './feed-terms.ts';
+import { Feed, Learner, type FeedEntry } from './learner.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
-import { takePart, type BucketContext } from '../context.ts';
+import { registerComponent, type BucketContext } from '../context.ts';
 
 /** The state of a learner, as it reports it to a watcher. */
-export interface Feeding {
+export interface LearnerStatus {
   /** Whether the learner receives changes. It does not if this node's acceptor does not vote. */
   readonly isActive: boolean;
   /** Whether entries for the calling watcher are still waiting to be sent. */
@@ -39,11 +39,11 @@ export interface WatchRequest {
 
 export type LearnerCall =
   /** `watch` subscribes `pid` until it exits. `entriesMax` limits the entries that it has not acknowledged. */
-  Call<WatchRequest, Feeding> | Call<{ readonly kind: 'feeding' }, Feeding>;
+  Call<WatchRequest, LearnerStatus> | Call<{ readonly kind: 'feeding' }, LearnerStatus>;
 
 const isAnyDown = isDown();
 
-interface Watching {
+interface Subscriber {
   readonly id: number;
   readonly feed: Feed;
   readonly monitor: Ref;
@@ -54,72 +54,72 @@ const isCall: Shape = union({
   watch: { pid: isPid, id: isCount, selector: isSelector, entriesMax: isCount },
 });
 
-export class LearnerServer extends StoreServer<Learned, LearnerCall, never, BucketContext> {
-  protected override readonly asks: Shape = isCall;
-  protected override readonly tells: Shape = () => false;
+export class LearnerServer extends StoreServer<Learner, LearnerCall, never, BucketContext> {
+  protected override readonly callShape: Shape = isCall;
+  protected override readonly castShape: Shape = () => false;
   /** The subscriptions by the watcher's pid. */
-  readonly #watching: Map<string, Watching> = new Map();
+  readonly #subscribers: Map<string, Subscriber> = new Map();
   #shared!: BucketContext;
 
-  protected override begin(shared: BucketContext): InitResult<Learned> {
+  protected override begin(shared: BucketContext): InitResult<Learner> {
     const { outside } = innerOf(this.self).scheduler;
-    const learned = new Learned(shared.env, (node) => outside.drained(node));
+    const learner = new Learner(shared.env, (node) => outside.drained(node));
     this.#shared = shared;
-    takePart(shared, 'learner', learned, this.self.signal);
-    return Next.ok(learned);
+    registerComponent(shared, 'learner', learner, this.self.signal);
+    return Next.ok(learner);
   }
 
   protected override onCall(
     request: RequestOf<LearnerCall>,
     from: From,
-    learned: Learned,
-  ): CallResult<Learned, Feeding> {
+    learner: Learner,
+  ): CallResult<Learner, LearnerStatus> {
     // A process may subscribe only itself.
-    if (request.kind === 'watch' && samePid(request.pid, from[0])) this.#watch(request, learned);
-    const hasMore = (this.#watching.get(from[0].key)?.feed.bytes ?? 0) > 0;
+    if (request.kind === 'watch' && samePid(request.pid, from[0])) this.#watch(request, learner);
+    const hasMore = (this.#subscribers.get(from[0].key)?.feed.bytes ?? 0) > 0;
     const isActive = this.#shared.acceptor?.core.active ?? isExternal(innerOf(this.self).scheduler);
-    return Next.reply({ isActive, hasMore }, learned);
+    return Next.reply({ isActive, hasMore }, learner);
   }
 
-  protected override onCast(_message: never, learned: Learned): CastResult<Learned> {
-    return Next.noreply(learned);
+  protected override onCast(_message: never, learner: Learner): CastResult<Learner> {
+    return Next.noreply(learner);
   }
 
-  override handleInfo(message: unknown, learned: Learned): CastResult<Learned> {
-    if (isTakenTerm(message)) {
-      const watching = this.#watching.get(message[1].key);
-      if (watching?.id === message[2]) learned.flushSoon(watching.feed).taken(message[3]);
-    } else if (isAnyDown(message)) this.#end(message, learned);
-    return Next.noreply(learned);
+  override handleInfo(message: unknown, learner: Learner): CastResult<Learner> {
+    if (isAckTerm(message)) {
+      const subscriber = this.#subscribers.get(message[1].key);
+      if (subscriber?.id === message[2]) learner.flushSoon(subscriber.feed).acknowledge(message[3]);
+    } else if (isAnyDown(message)) this.#onWatcherDown(message, learner);
+    return Next.noreply(learner);
   }
 
-  #watch({ pid, id, selector, entriesMax }: WatchRequest, learned: Learned): void {
+  #watch({ pid, id, selector, entriesMax }: WatchRequest, learner: Learner): void {
     const { self } = this;
     // A watcher that subscribes again, for example after a lost reply, has abandoned its previous feed.
-    this.#drop(pid, learned);
+    this.#drop(pid, learner);
     const termOf = innerOf(self).scheduler.find(pid) === undefined ? learnedTerm : sharedLearnedTerm;
-    const send = (list: readonly Fed[]): void => {
+    const send = (list: readonly FeedEntry[]): void => {
       if (!self.signal.aborted) self.send(pid, termOf(id, list));
     };
     const feed = new Feed(selector, entriesMax, send, pid.node === self.node ? null : pid.nodeAtom);
     const monitor = self.monitor(pid);
-    this.#watching.set(pid.key, { id, feed, monitor });
-    learned.add(feed);
+    this.#subscribers.set(pid.key, { id, feed, monitor });
+    learner.add(feed);
   }
 
-  #drop(pid: Pid, learned: Learned): void {
-    const before = this.#watching.get(pid.key);
+  #drop(pid: Pid, learner: Learner): void {
+    const before = this.#subscribers.get(pid.key);
     if (before === undefined) return;
     this.self.demonitor(before.monitor);
-    this.#watching.delete(pid.key);
-    learned.delete(before.feed);
+    this.#subscribers.delete(pid.key);
+    learner.delete(before.feed);
   }
 
-  #end({ object, ref }: Down, learned: Learned): void {
+  #onWatcherDown({ object, ref }: Down, learner: Learner): void {
     const { key } = object as Pid;
-    const watching = this.#watching.get(key);
-    if (watching?.monitor.equals(ref) !== true) return;
-    this.#watching.delete(key);
-    learned.delete(watching.feed);
+    const subscriber = this.#subscribers.get(key);
+    if (subscriber?.monitor.equals(ref) !== true) return;
+    this.#subscribers.delete(key);
+    learner.delete(subscriber.feed);
   }
 }

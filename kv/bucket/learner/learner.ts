@@ -16,8 +16,8 @@ import { valueBytes } from '../../key.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import { Prefixes, selectsOf, type Selector, type Selects } from '../../common/selector.ts';
-import { Lanes, type Drained } from './lanes.ts';
+import { PrefixIndex, selectsOf, type Selector, type Selects } from '../../common/selector.ts';
+import { SendQueues, type Drained } from './lanes.ts';
 
 /** The reason why a watch may have missed changes. */
 export type GapReason =
@@ -33,37 +33,37 @@ export type GapReason =
   /** The key was deleted and its tombstone was purged before this node learned of the deletion. */
   | 'forgotten';
 
-export type Fed =
+export type FeedEntry =
   /** `cell` is null if the key was purged. */
   | { readonly kind: 'cell'; readonly key: Key; readonly cell: Cell | null }
   | { readonly kind: 'gap'; readonly reason: GapReason };
 
 /** The proposed cells of a watched key that are not known to be chosen. `last` is the newest change that was sent. */
-interface Offered {
+interface ProposedCells {
   last: Ballot;
   cells: Cell[];
 }
 
 /** The most proposed cells kept per key. This equals the length of a cell's history. */
-const OFFERS_MAX = 16;
+const PROPOSED_CELLS_MAX = 16;
 const KEYS_MAX = 10_000;
 /** A feed with fewer pending bytes sends them at once, and bypasses the send queues. */
-const MUCH_BYTES = 4096;
+const QUEUED_BYTES_MIN = 4096;
 /** A message ends with the first entry that reaches this size. */
 const MESSAGE_BYTES = 1 << 19;
 /** The most bytes, sent or pending, that a watcher has not acknowledged. */
-export const UNTAKEN_BYTES_MAX: number = 64 << 20;
+export const UNREAD_BYTES_MAX: number = 64 << 20;
 /** The assumed overhead of an entry, in addition to its key and value. */
 const ENTRY_BYTES = 256;
 /** The size limit for proposed cells. It is needed because no later change displaces the cell of a put that lost. */
-const OFFERED_BYTES_MAX = 16 << 20;
+const PROPOSED_BYTES_MAX = 16 << 20;
 
 function sizeOf(cell: Cell | null): number {
   return ENTRY_BYTES + valueBytes(cell);
 }
 
-function bytesOf(fed: Fed): number {
-  return fed.kind === 'gap' ? 0 : fed.key.length + sizeOf(fed.cell);
+function bytesOf(entry: FeedEntry): number {
+  return entry.kind === 'gap' ? 0 : entry.key.length + sizeOf(entry.cell);
 }
 
 /** The entries for one watcher, with credit-based flow control. */
@@ -74,15 +74,20 @@ export class Feed {
   readonly node: Atom | null;
   /** The size of the entries that have not been sent. */
   bytes = 0;
-  readonly #send: (list: readonly Fed[]) => void;
-  readonly #list: Fed[] = [];
+  readonly #send: (list: readonly FeedEntry[]) => void;
+  readonly #list: FeedEntry[] = [];
   #credit: number;
   /** The size of each message that has not been acknowledged. */
   readonly #sent: Fifo<number> = new Fifo();
   #sentBytes = 0;
   #gap: GapReason | null = null;
 
-  constructor(selector: Selector, credit: number, send: (list: readonly Fed[]) => void, node: Atom | null = null) {
+  constructor(
+    selector: Selector,
+    credit: number,
+    send: (list: readonly FeedEntry[]) => void,
+    node: Atom | null = null,
+  ) {
     this.node = node;
     this.selector = selector;
     this.selects = selectsOf(selector);
@@ -90,16 +95,16 @@ export class Feed {
     this.#send = send;
   }
 
-  get #hasRoom(): boolean {
-    return this.#credit > 0 && this.bytes + this.#sentBytes < UNTAKEN_BYTES_MAX;
+  get #hasCapacity(): boolean {
+    return this.#credit > 0 && this.bytes + this.#sentBytes < UNREAD_BYTES_MAX;
   }
 
-  push(fed: Fed): void {
-    if (!this.#hasRoom) this.#gap = 'overflow';
+  push(entry: FeedEntry): void {
+    if (!this.#hasCapacity) this.#gap = 'overflow';
     if (this.#gap !== null) return;
     this.#credit -= 1;
-    this.#list.push(fed);
-    this.bytes += bytesOf(fed);
+    this.#list.push(entry);
+    this.bytes += bytesOf(entry);
   }
 
   gap(reason: GapReason): void {
@@ -107,7 +112,7 @@ export class Feed {
   }
 
   /** Handles the acknowledgment of one message with `count` entries. */
-  taken(count: number): void {
+  acknowledge(count: number): void {
     this.#credit += count;
     this.#sentBytes -= this.#sent.shift() ?? 0;
   }
@@ -115,11 +120,11 @@ export class Feed {
   /** Sends one message. */
   flush(): void {
     let [count, bytes] = [0, 0];
-    while (count < this.#list.length && bytes < MESSAGE_BYTES) bytes += bytesOf(this.#list[count++] as Fed);
+    while (count < this.#list.length && bytes < MESSAGE_BYTES) bytes += bytesOf(this.#list[count++] as FeedEntry);
     this.bytes -= bytes;
     this.#sentBytes += bytes;
     const list = this.#list.splice(0, count);
-    if (this.#gap !== null && this.#hasRoom && this.#list.length === 0) {
+    if (this.#gap !== null && this.#hasCapacity && this.#list.length === 0) {
       this.#credit -= 1;
       list.push({ kind: 'gap', reason: this.#gap });
       this.#gap = null;
@@ -130,19 +135,19 @@ export class Feed {
   }
 }
 
-export class Learned {
+export class Learner {
   readonly #env: Env;
   readonly #feeds: Set<Feed> = new Set();
   readonly #byKey: Map<Key, Set<Feed>> = new KeyMap();
-  readonly #byPrefix: Prefixes<Feed> = new Prefixes();
-  readonly #offered: Map<Key, Offered> = new KeyMap();
+  readonly #byPrefix: PrefixIndex<Feed> = new PrefixIndex();
+  readonly #proposed: Map<Key, ProposedCells> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
-  readonly #lanes: Lanes;
+  readonly #sendQueues: SendQueues;
   /** The size of the cells that were added since the last eviction. */
-  #unweighedBytes = 0;
+  #addedBytes = 0;
 
   constructor(env: Env, drained?: Drained) {
-    this.#lanes = new Lanes(env, drained);
+    this.#sendQueues = new SendQueues(env, drained);
     this.#env = env;
   }
 
@@ -161,8 +166,8 @@ export class Learned {
     if (feed.selector.kind === 'key') removeFrom(this.#byKey, feed.selector.key, feed);
     else this.#byPrefix.delete(feed.selector, feed);
     this.#due.delete(feed);
-    this.#lanes.delete(feed);
-    if (this.#feeds.size === 0) this.#offered.clear();
+    this.#sendQueues.delete(feed);
+    if (this.#feeds.size === 0) this.#proposed.clear();
   }
 
   /** Keeps the cell of a request to the acceptor. The cell may be chosen even if this acceptor refuses it. */
@@ -175,22 +180,22 @@ export class Learned {
     if (this.#feeds.size === 0) return;
     const feeds = this.#feedsOf(key);
     if (feeds.length === 0) return;
-    for (const one of this.#lineOf(key, cell)) this.#push(feeds, { kind: 'cell', key, cell: one });
+    for (const one of this.#lineageOf(key, cell)) this.#push(feeds, { kind: 'cell', key, cell: one });
   }
 
-  forgotten(key: Key): void {
+  onPurged(key: Key): void {
     if (this.#feeds.size === 0) return;
-    this.#offered.delete(key);
+    this.#proposed.delete(key);
     this.#push(this.#feedsOf(key), { kind: 'cell', key, cell: null });
   }
 
-  #push(feeds: readonly Feed[], fed: Fed): void {
+  #push(feeds: readonly Feed[], entry: FeedEntry): void {
     // A feed with pending bytes is already scheduled for a flush or waits in a send queue.
-    for (const feed of feeds) (feed.bytes > 0 ? feed : this.flushSoon(feed)).push(fed);
+    for (const feed of feeds) (feed.bytes > 0 ? feed : this.flushSoon(feed)).push(entry);
   }
 
   gap(reason: GapReason): void {
-    this.#offered.clear();
+    this.#proposed.clear();
     for (const feed of this.#feeds) this.flushSoon(feed).gap(reason);
   }
 
@@ -205,8 +210,8 @@ export class Learned {
 
   readonly #flush = (): void => {
     for (const feed of this.#due) {
-      if (feed.bytes < MUCH_BYTES) feed.flush();
-      else this.#lanes.add(feed);
+      if (feed.bytes < QUEUED_BYTES_MIN) feed.flush();
+      else this.#sendQueues.add(feed);
     }
     this.#due.clear();
   };
@@ -224,52 +229,52 @@ export class Learned {
 
   #keep(key: Key, cell: Cell): void {
     if (!this.isSelected(key)) return;
-    if ((this.#unweighedBytes += key.length + sizeOf(cell)) > OFFERED_BYTES_MAX) this.#weigh();
-    const { cells } = this.#offeredFor(key);
+    if ((this.#addedBytes += key.length + sizeOf(cell)) > PROPOSED_BYTES_MAX) this.#evict();
+    const { cells } = this.#proposedFor(key);
     cells.push(cell);
-    if (cells.length > OFFERS_MAX) cells.shift();
+    if (cells.length > PROPOSED_CELLS_MAX) cells.shift();
   }
 
   /** Evicts the keys with the largest proposed cells. At worst this causes a gap, which is reported. */
-  #weigh(): void {
-    const weights = [...this.#offered].map(([key, { cells }]) => ({
+  #evict(): void {
+    const weights = [...this.#proposed].map(([key, { cells }]) => ({
       key,
       bytes: cells.reduce((sum, cell) => sum + sizeOf(cell), key.length),
     }));
-    let kept = (this.#unweighedBytes = 0);
+    let kept = (this.#addedBytes = 0);
     for (const { key, bytes } of weights.sort((a, b) => a.bytes - b.bytes))
-      if ((kept += bytes) > OFFERED_BYTES_MAX) this.#offered.delete(key);
+      if ((kept += bytes) > PROPOSED_BYTES_MAX) this.#proposed.delete(key);
   }
 
   /**
    * Returns the chosen cell and its unsent ancestors, oldest first. The result is empty if the cell was already sent.
    */
-  #lineOf(key: Key, cell: Cell): Cell[] {
-    const offered = this.#offeredFor(key);
+  #lineageOf(key: Key, cell: Cell): Cell[] {
+    const proposed = this.#proposedFor(key);
     const newest = newestChange(cell);
-    if (!isLower(offered.last, newest)) return [];
-    const line = [cell];
+    if (!isLower(proposed.last, newest)) return [];
+    const lineage = [cell];
     // A history may skip changes after its second ballot, so the search continues from each ancestor's own history.
     let older = historyOf(cell).slice(1);
-    for (let ballot = older.shift(); ballot !== undefined && isLower(offered.last, ballot); ballot = older.shift()) {
-      const at = offered.cells.findIndex((one) => sameBallot(newestChange(one), ballot));
+    for (let ballot = older.shift(); ballot !== undefined && isLower(proposed.last, ballot); ballot = older.shift()) {
+      const at = proposed.cells.findIndex((one) => sameBallot(newestChange(one), ballot));
       if (at < 0) continue;
-      const [before] = offered.cells.splice(at, 1) as [Cell];
-      line.unshift(before);
+      const [before] = proposed.cells.splice(at, 1) as [Cell];
+      lineage.unshift(before);
       older = historyOf(before).slice(1);
     }
-    offered.last = newest;
-    offered.cells = offered.cells.filter((one) => isLower(newest, newestChange(one)));
-    return line;
+    proposed.last = newest;
+    proposed.cells = proposed.cells.filter((one) => isLower(newest, newestChange(one)));
+    return lineage;
   }
 
-  #offeredFor(key: Key): Offered {
-    const known = this.#offered.get(key);
+  #proposedFor(key: Key): ProposedCells {
+    const known = this.#proposed.get(key);
     if (known !== undefined) return known;
     // Discarding proposed cells at worst causes a gap, which is reported.
-    if (this.#offered.size >= KEYS_MAX) this.#offered.clear();
-    const fresh: Offered = { last: ZERO, cells: [] };
-    this.#offered.set(key, fresh);
+    if (this.#proposed.size >= KEYS_MAX) this.#proposed.clear();
+    const fresh: ProposedCells = { last: ZERO, cells: [] };
+    this.#proposed.set(key, fresh);
     return fresh;
   }
 }

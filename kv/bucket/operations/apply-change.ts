@@ -7,8 +7,8 @@ import { StoreError, writeOnce } from '../../errors.ts';
 import { fenced } from './holding.ts';
 import { decodeValue, encodeValue } from '../../key.ts';
 import { writeChange, type Change } from '../../paxos/change.ts';
-import { guarded } from '../../paxos/guard.ts';
-import type { Cell, Guard, Lifetime } from '../../paxos/messages.ts';
+import { withFencing } from '../../paxos/guard.ts';
+import type { Cell, FencingRecord, Lifetime } from '../../paxos/messages.ts';
 
 /**
  * Computes the next value of a key from its current value. It receives null if the key does not exist, and returns null
@@ -30,7 +30,7 @@ export type Applied =
  * Lets an internal change function force a write of an unchanged value, so that the lifetime and fencing token are
  * updated.
  */
-export class Anew {
+export class ForcedWrite {
   readonly value: unknown;
 
   constructor(value: unknown) {
@@ -39,58 +39,62 @@ export class Anew {
 }
 
 /** Returned by an internal change function to write nothing. */
-export const AS_IT_IS: unique symbol = Symbol('as it is');
+export const NO_WRITE: unique symbol = Symbol('as it is');
 
-let changesUnderWay = 0;
+let changeDepth = 0;
 
 /** Whether a change function is on the call stack. */
 export function isInChange(): boolean {
-  return changesUnderWay > 0;
+  return changeDepth > 0;
 }
 
 export function applyChange(change: ChangeFunction, cell: Cell | null): Applied {
-  const isThere = cell !== null && cell.live;
-  const before = isThere ? (cell.value as string) : null;
+  const exists = cell !== null && cell.live;
+  const before = exists ? (cell.value as string) : null;
   // Inspecting the result can throw too, for example in a getter. An exception that escaped into the proposer's step
   // would crash the proposer for all callers.
   try {
-    changesUnderWay += 1;
+    changeDepth += 1;
     const given = decodeValue(before);
-    const made = change(given);
-    if (made === AS_IT_IS) return { kind: 'keep', value: before };
-    const next = made instanceof Anew ? made.value : made;
-    if (next === null && !isThere) return { kind: 'keep', value: null };
-    const mayBeSame = isThere && (Object.is(made, given) || (cell.once && !(made instanceof Anew)));
-    if (mayBeSame && isAsBefore(next, given, before)) return { kind: 'keep', value: before };
-    if (isThere && cell.once) return { kind: 'refused', error: writeOnce(false) };
+    const returned = change(given);
+    if (returned === NO_WRITE) return { kind: 'keep', value: before };
+    const next = returned instanceof ForcedWrite ? returned.value : returned;
+    if (next === null && !exists) return { kind: 'keep', value: null };
+    const mayBeSame = exists && (Object.is(returned, given) || (cell.once && !(returned instanceof ForcedWrite)));
+    if (mayBeSame && isUnchanged(next, given, before)) return { kind: 'keep', value: before };
+    if (exists && cell.once) return { kind: 'refused', error: writeOnce(false) };
     return checkNext(next);
   } catch (error) {
     return { kind: 'failed', error };
   } finally {
-    changesUnderWay -= 1;
+    changeDepth -= 1;
   }
 }
 
 /** Wraps a change function for the proposer's step. The operation's result is an `Applied`. */
-export function changeOf(change: ChangeFunction, lifetime: Lifetime | null | 'kept', guard: Guard | null): Change {
+export function changeOf(
+  change: ChangeFunction,
+  lifetime: Lifetime | null | 'kept',
+  guard: FencingRecord | null,
+): Change {
   // The function always runs in its caller's async context. Otherwise a task that it starts would belong to the
   // proposer, and the failure of that task would terminate the proposer.
   const caller = new AsyncResource('quorate.change');
   return (cell, b) => {
     const applied = caller.runInAsyncScope(applyChange, null, change, cell);
     if (applied.kind !== 'write') return { draft: null, result: applied };
-    const { draft, result } = guarded(writeChange('any', applied.value, lifetime), guard)(cell, b);
-    return { draft, result: result === 'fenced' ? refusedBy(cell, guard) : applied };
+    const { draft, result } = withFencing(writeChange('any', applied.value, lifetime), guard)(cell, b);
+    return { draft, result: result === 'fenced' ? fencedResult(cell, guard) : applied };
   };
 }
 
 /** The result of a write that the key's fencing record refuses. */
-export function refusedBy(cell: Cell | null, guard: Guard | null): Applied {
-  return { kind: 'refused', error: fenced(cell?.guard, guard) };
+export function fencedResult(cell: Cell | null, guard: FencingRecord | null): Applied {
+  return { kind: 'refused', error: fenced(cell?.fencing, guard) };
 }
 
 /** Compares objects by their encoding, because the function may have mutated its argument and returned it. */
-function isAsBefore(next: unknown, given: unknown, before: string | null): boolean {
+function isUnchanged(next: unknown, given: unknown, before: string | null): boolean {
   if (typeof next !== 'object' || next === null) return Object.is(next, given);
   const encoded = encodeValue(next);
   if (!encoded.ok) return false; // `checkNext` reports why the value cannot be stored.
@@ -111,7 +115,7 @@ function checkNext(next: unknown): Applied {
   if (typeof (next as { then?: unknown }).then === 'function') {
     // The promise is discarded, so its rejection must not be reported as unhandled.
     Promise.resolve(next).catch(() => undefined);
-    return { kind: 'refused', error: notAtOnce() };
+    return { kind: 'refused', error: asyncChangeError() };
   }
   const checked = encodeValue(next);
   return checked.ok
@@ -119,7 +123,7 @@ function checkNext(next: unknown): Applied {
     : refuse(checked.path.slice('value'.length), checked.message);
 }
 
-export function notAtOnce(): StoreError {
+export function asyncChangeError(): StoreError {
   return refuse('', 'the change function must be synchronous, but it is async or returned a promise').error;
 }
 

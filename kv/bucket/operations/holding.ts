@@ -2,7 +2,7 @@
 import { describeValue } from '../../../runtime/internal.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeKey, encodeKey, invalid, type Checked } from '../../key.ts';
-import type { Guard } from '../../paxos/messages.ts';
+import type { FencingRecord } from '../../paxos/messages.ts';
 import { isCount } from '../../common/shape.ts';
 
 /** The state of a lock as its holder sees it. */
@@ -55,7 +55,7 @@ export interface UnderLock {
   readonly holding?: HeldLock;
 }
 
-export function readHolding(holding: HeldLock | undefined): Checked<Guard | null> {
+export function readHolding(holding: HeldLock | undefined): Checked<FencingRecord | null> {
   if (holding === undefined) return { ok: true, value: null };
   const path = 'options.holding';
   if (typeof holding !== 'object' || holding === null || !isCount(holding.token))
@@ -70,19 +70,19 @@ export function readHolding(holding: HeldLock | undefined): Checked<Guard | null
 }
 
 /** Returns the `lock_lost` error if the lock is lost or released, and otherwise null. */
-export function lossOf(holding: HeldLock | undefined): StoreError | null {
+export function lockLostError(holding: HeldLock | undefined): StoreError | null {
   if (holding?.state !== 'lost' && holding?.state !== 'released') return null;
   const text = `the lock ${describeValue(holding.key)} was ${holding.state}, so nothing was written`;
   return new StoreError('lock_lost', 'not-applied', text, { cause: holding.signal.reason });
 }
 
 /** The error for a write with the token `given` that the fencing record `known` refuses. */
-export function fenced(known: Guard | undefined, given: Guard | null): StoreError {
-  const nameOf = (guard: Guard | null | undefined): string =>
+export function fenced(stored: FencingRecord | undefined, given: FencingRecord | null): StoreError {
+  const nameOf = (guard: FencingRecord | null | undefined): string =>
     guard ? describeValue(decodeKey(guard.lock)) : '(unknown)';
   const text =
-    known?.lock === given?.lock
-      ? `the write was fenced: a later holder of the lock ${nameOf(known)} has already written or fenced the key`
-      : `the key is fenced by the lock ${nameOf(known)}, not by ${nameOf(given)}; call hold.fence(key) to take the key over`;
-  return new StoreError('fenced', 'not-applied', text, { details: { token: known?.token, held: given?.token } });
+    stored?.lock === given?.lock
+      ? `the write was fenced: a later holder of the lock ${nameOf(stored)} has already written or fenced the key`
+      : `the key is fenced by the lock ${nameOf(stored)}, not by ${nameOf(given)}; call hold.fence(key) to take the key over`;
+  return new StoreError('fenced', 'not-applied', text, { details: { token: stored?.token, held: given?.token } });
 }

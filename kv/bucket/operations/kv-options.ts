@@ -1,8 +1,8 @@
 /** The options of store operations and their validation. An invalid option fails with `invalid_value`. */
 import { isAtom, isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
-import { presentEnv, unwrapSelf } from '../../../runtime/internal.ts';
-import { accepted, encodeKey, invalid, isName, type Checked } from '../../key.ts';
-import type { Guard, Key } from '../../paxos/messages.ts';
+import { currentEnv, unwrapSelf } from '../../../runtime/internal.ts';
+import { unwrapChecked, encodeKey, invalid, isName, type Checked } from '../../key.ts';
+import type { FencingRecord, Key } from '../../paxos/messages.ts';
 import { acceptorName } from '../../common/bucket-names.ts';
 import {
   ANY,
@@ -17,7 +17,7 @@ import {
   type OptionRules,
 } from '../../common/options.ts';
 import { createPrefix, type Selector } from '../../common/selector.ts';
-import { lossOf, readHolding, type UnderLock } from './holding.ts';
+import { lockLostError, readHolding, type UnderLock } from './holding.ts';
 
 /** The options that the reads and writes of `PaxosKV` have in common. */
 export interface CommonOptions {
@@ -116,18 +116,18 @@ export interface RegisterOptions extends Omit<CommonOptions, 'noQuorum'> {
 /** Options for the writes of `kv` and `CASPaxos`. */
 export interface WriteOptions extends RegisterOptions, Lifetimes, UnderLock {}
 
-export interface ReadOptions {
+export interface CheckedOptions {
   readonly bucket: string;
   readonly timeoutMs: number;
 }
 
-export interface ReadGuarded extends ReadOptions {
+export interface CheckedFencedOptions extends CheckedOptions {
   /** The lock and token from `holding`, or null for an unfenced write. */
-  readonly guard: Guard | null;
+  readonly guard: FencingRecord | null;
 }
 
 /** The validated options of a write. Each lifetime is null if it was not given. */
-export interface ReadLifetimes extends ReadGuarded {
+export interface CheckedWriteOptions extends CheckedFencedOptions {
   readonly pid: Pid | null;
   readonly node: string | null;
   readonly otherKey: Key | null;
@@ -156,55 +156,55 @@ const SCAN_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, prefix: ANY, l
 const KEYS_RULES: OptionRules = { ...SCAN_RULES, timeoutMs: DURATION, strict: BOOLEAN };
 const WATCH_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, eventsMax: POSITIVE_INTEGER };
 
-export function readGetOptions(options: GetOptions): Checked<ReadOptions> {
+export function readGetOptions(options: GetOptions): Checked<CheckedOptions> {
   return readCommon(options, GET_RULES);
 }
 
 /** Validates the options of a read. @throws `invalid_value` */
-export function registerOptions(of: string, options: RegisterOptions): ReadOptions {
-  return accepted(of, readCommon(options, COMMON_RULES));
+export function registerOptions(operation: string, options: RegisterOptions): CheckedOptions {
+  return unwrapChecked(operation, readCommon(options, COMMON_RULES));
 }
 
 /** Validates the options of a write that accepts `holding` but no lifetimes. @throws `invalid_value`, `lock_lost` */
-export function holdingOptions(of: string, options: RegisterOptions & UnderLock): ReadGuarded {
-  const read = accepted(of, readCommon(options, HOLDING_RULES));
-  const guard = accepted(of, readHolding(options.holding));
+export function holdingOptions(operation: string, options: RegisterOptions & UnderLock): CheckedFencedOptions {
+  const read = unwrapChecked(operation, readCommon(options, HOLDING_RULES));
+  const guard = unwrapChecked(operation, readHolding(options.holding));
   assertHeld(options);
   return { ...read, guard };
 }
 
 /** Validates the options of a write that accepts `holding` and lifetimes. @throws `invalid_value`, `lock_lost` */
-export function writeOptions(of: string, options: WriteOptions): ReadLifetimes {
-  const read = accepted(of, readPutOptions(options));
+export function writeOptions(operation: string, options: WriteOptions): CheckedWriteOptions {
+  const read = unwrapChecked(operation, readPutOptions(options));
   assertHeld(options);
   return read;
 }
 
 function assertHeld({ holding }: UnderLock): void {
-  const loss = lossOf(holding);
+  const loss = lockLostError(holding);
   if (loss !== null) throw loss;
 }
 
-export function readWatchOptions(options: WatchOptions): Checked<ReadOptions & { readonly eventsMax: number }> {
+export function readWatchOptions(options: WatchOptions): Checked<CheckedOptions & { readonly eventsMax: number }> {
   const read = readCommon(options as CommonOptions, WATCH_RULES);
   if (!read.ok) return read;
   const { eventsMax = EVENTS_MAX_DEFAULT } = options;
   return { ok: true, value: { ...read.value, eventsMax } };
 }
 
-export function readStatusOptions(options: StatusOptions): Checked<ReadOptions> {
+export function readStatusOptions(options: StatusOptions): Checked<CheckedOptions> {
   return readCommon(options, STATUS_RULES);
 }
 
-export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Checked<ReadOptions> {
+export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Checked<CheckedOptions> {
   const read = readCommon(options, WAIT_RULES);
   return read.ok ? readCommon({ ...options, timeoutMs: options.timeoutMs ?? Infinity, bucket }, STATUS_RULES) : read;
 }
 
 /** The validated options of a listing. */
-type ReadListing = ReadOptions & { readonly selector: Selector | null; readonly limit: number };
+type CheckedListingOptions = CheckedOptions & { readonly selector: Selector | null; readonly limit: number };
 
-export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_RULES): Checked<ReadListing> {
+export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_RULES): Checked<CheckedListingOptions> {
   const read = readCommon(options as CommonOptions, rules);
   if (!read.ok) return read;
   const { prefix, limit = Infinity } = options;
@@ -213,11 +213,11 @@ export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_
   return { ok: true, value: { ...read.value, selector: selector?.value ?? null, limit } };
 }
 
-export function readKeysOptions(options: KeysOptions): Checked<ReadListing> {
+export function readKeysOptions(options: KeysOptions): Checked<CheckedListingOptions> {
   return readScanOptions(options, KEYS_RULES);
 }
 
-export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
+export function readPutOptions(options: PutOptions): Checked<CheckedWriteOptions> {
   const common = readCommon(options, PUT_RULES);
   if (!common.ok) return common;
   const { node, key, holding } = options;
@@ -249,7 +249,7 @@ export function readPutOptions(options: PutOptions): Checked<ReadLifetimes> {
 function readExpiry({ ttlMs, until }: Lifetimes): Checked<number | null> {
   if (ttlMs === undefined) return until === undefined ? { ok: true, value: null } : readUntil(until);
   if (until !== undefined) return invalid('options.ttlMs', 'ttlMs and until cannot be combined');
-  const expiry = typeof ttlMs === 'number' && ttlMs > 0 ? presentEnv().systemTime() + Math.ceil(ttlMs) : Infinity;
+  const expiry = typeof ttlMs === 'number' && ttlMs > 0 ? currentEnv().systemTime() + Math.ceil(ttlMs) : Infinity;
   if (expiry > LAST_DATE_MS) return invalid('options.ttlMs', 'ttlMs must be a positive, finite number of milliseconds');
   return { ok: true, value: expiry };
 }
@@ -258,7 +258,7 @@ function readUntil(until: number): Checked<number> {
   if (!Number.isFinite(until)) {
     return invalid('options.until', UNTIL_RULE);
   }
-  if (until < presentEnv().systemTime() - TWO_YEARS_MS) {
+  if (until < currentEnv().systemTime() - TWO_YEARS_MS) {
     const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';
     const hint =
       until < TWO_YEARS_MS ? 'is it a duration, or is it in seconds?' : 'it must not be more than two years ago';
@@ -274,7 +274,7 @@ function isBucketName(bucket: unknown): boolean {
   return typeof name === 'string' && name !== '' && isName(acceptorName(name));
 }
 
-function readCommon(options: CommonOptions, rules: OptionRules): Checked<ReadOptions> {
+function readCommon(options: CommonOptions, rules: OptionRules): Checked<CheckedOptions> {
   const found = findInvalidOption(options, rules);
   if (found !== null) return found;
   const { bucket = DEFAULT_BUCKET, noQuorum, timeoutMs } = options;

@@ -1,15 +1,15 @@
 /** Converts the lifetime options of a write to the form that a cell stores. */
 import { isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts';
-import { findScheduler, GEN_CALL, nameAtom, presentEnv, tuple2, type Scheduler } from '../../../runtime/internal.ts';
+import { findScheduler, GEN_CALL, nameAtom, currentEnv, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { GenServer } from '../../../supervisors/index.ts';
 import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
 import { markInternal, tryCall } from '../../common/processes.ts';
-import type { ReadLifetimes, CommonOptions } from './kv-options.ts';
+import type { CheckedWriteOptions, CommonOptions } from './kv-options.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
-import { plain, type Style } from './results.ts';
+import { plainStyle, type ResultStyle } from './results.ts';
 import { runRequest } from './run-request.ts';
 
-interface Given {
+interface ResolvedLifetime {
   /** Null if the options contain no lifetime. */
   readonly lifetime: Lifetime | null;
   /** The part of the timeout that remains for the write. */
@@ -21,33 +21,33 @@ interface Given {
  * remote node, whose incarnation must be looked up first. That lookup can reject like a read.
  */
 export function withLifetime<T>(
-  read: ReadLifetimes,
+  read: CheckedWriteOptions,
   options: CommonOptions,
-  run: (given: Given) => Promise<T>,
+  run: (given: ResolvedLifetime) => Promise<T>,
 ): Promise<T> {
   const { timeoutMs, pid, node, otherKey, until } = read;
   if (otherKey === null && pid === null && node === null && until === null) return run({ lifetime: null, timeoutMs });
   // Acceptors monitor only one process per key, so a key with a `pid` gets no anchor.
   const at = node === null || pid !== null ? null : (findScheduler() ?? null);
-  const isOwn = at !== null && at.nodeName.name === node;
-  const lifetime = anchored({ pid, node, key: null, until }, isOwn ? at.whereis(ANCHOR) : undefined);
-  const asking = isOwn ? null : at;
+  const isLocalNode = at !== null && at.nodeName.name === node;
+  const lifetime = anchored({ pid, node, key: null, until }, isLocalNode ? at.whereis(ANCHOR) : undefined);
+  const asking = isLocalNode ? null : at;
   if (otherKey === null && asking === null) return run({ lifetime, timeoutMs });
-  return lookUp(lifetime, read, options, asking).then(run);
+  return resolveIncarnations(lifetime, read, options, asking).then(run);
 }
 
 /**
  * Adds the current incarnations of the node and the other key. If the other key is absent, the lifetime has already
  * ended.
  */
-async function lookUp(
+async function resolveIncarnations(
   lifetime: Lifetime,
-  read: ReadLifetimes,
+  read: CheckedWriteOptions,
   options: CommonOptions,
   asking: Scheduler | null,
-): Promise<Given> {
+): Promise<ResolvedLifetime> {
   const { bucket, timeoutMs, node, otherKey } = read;
-  const env = presentEnv();
+  const env = currentEnv();
   const deadline = env.now() + timeoutMs;
   if (otherKey !== null) {
     const cell = await runRequest(bucket, { kind: 'get', key: otherKey, timeoutMs }, options, liveCell);
@@ -64,7 +64,7 @@ function anchored(lifetime: Lifetime, anchor: Pid | undefined): Lifetime {
 }
 
 /** Maps the outcome of a read to its cell, or to null if the key does not exist. */
-export const liveCell: Style<Cell | null> = plain((outcome) =>
+export const liveCell: ResultStyle<Cell | null> = plainStyle((outcome) =>
   outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null,
 );
 
@@ -74,7 +74,7 @@ export const liveCell: Style<Cell | null> = plain((outcome) =>
  */
 export const ANCHOR: Atom = nameAtom('Quorate.Anchor');
 const WHO: Atom = nameAtom('who');
-const ANSWER_MS = 500;
+const ANCHOR_TIMEOUT_MS = 500;
 
 export async function runAnchor(self: Self): Promise<never> {
   markInternal(self);
@@ -89,7 +89,7 @@ export async function runAnchor(self: Self): Promise<never> {
  * node has no anchor or does not answer in time.
  */
 async function askAnchor(at: Scheduler, node: string, withinMs: number): Promise<Pid | undefined> {
-  const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANSWER_MS, Math.floor(withinMs))];
+  const [to, timeoutMs] = [tuple2(ANCHOR, nameAtom(node)), Math.min(ANCHOR_TIMEOUT_MS, Math.floor(withinMs))];
   const answer: unknown = await tryCall(at, (self) => GenServer.call(to, WHO, { self, timeoutMs }));
   return isPid(answer) && answer.node === node ? answer : undefined;
 }

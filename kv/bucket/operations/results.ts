@@ -51,11 +51,11 @@ export type GetResult<T = unknown> = Found<T> | NotFound | Failed | Refused;
 export type KeysResult = { readonly ok: true; readonly value: readonly unknown[] } | Failed | Refused;
 
 /** Converts the outcome of an operation to what its caller receives. */
-export interface Style<T> {
+export interface ResultStyle<T> {
   /** Converts the outcome of a successful operation. */
-  readonly answer: (outcome: Done) => T;
+  readonly onSuccess: (outcome: Done) => T;
   /** Converts an error to a result, or throws it. */
-  readonly refuse: (error: StoreError, isNoQuorumThrown: boolean) => T;
+  readonly onError: (error: StoreError, isNoQuorumThrown: boolean) => T;
 }
 
 /** A successful outcome. `applied` means that the change took effect and has been overwritten since. */
@@ -68,8 +68,8 @@ export function isDone(outcome: Outcome | Refusal): outcome is Done {
 export const NOT_FOUND: NotFound = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
 /** The plain style, which throws all errors. */
-export function plain<T>(answer: Style<T>['answer']): Style<T> {
-  return { answer, refuse: rethrow };
+export function plainStyle<T>(onSuccess: ResultStyle<T>['onSuccess']): ResultStyle<T> {
+  return { onSuccess, onError: rethrow };
 }
 
 function rethrow(error: StoreError): never {

@@ -9,14 +9,14 @@
  */
 import type { Env } from '../../../runtime/index.ts';
 import {
-  follower,
+  traceHooks,
   onAbort,
   refuseNextTurn,
   runningScheduler,
-  type Follower,
+  type TraceHooks,
   type Scheduler,
 } from '../../../runtime/internal.ts';
-import { isBucketHere, runElsewhere, type Cancel } from '../client.ts';
+import { isBucketRunning, runOnProposerThread, type Cancel } from '../client.ts';
 import { localBucket, type LocalProposer } from '../context.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settle, type Settled } from '../requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
@@ -25,7 +25,7 @@ import { refuseNoNode } from '../../common/scheduler.ts';
 import { pause } from '../../common/waiting.ts';
 import { isInChange } from './apply-change.ts';
 import type { CommonOptions } from './kv-options.ts';
-import { failureOf, isDone, type Style } from './results.ts';
+import { failureOf, isDone, type ResultStyle } from './results.ts';
 
 export const RETRY_MS = 50;
 /** The interval at which a restarting proposer is polled. */
@@ -43,54 +43,59 @@ export function runRequest<T>(
   bucket: string,
   request: OperationRequest,
   options: CommonOptions,
-  style: Style<T>,
+  style: ResultStyle<T>,
 ): Promise<T> {
-  if (follower === null) return runUnseen(bucket, request, options, style);
-  return runFollowed(follower, bucket, request, options, style);
+  if (traceHooks === null) return runUntraced(bucket, request, options, style);
+  return runTraced(traceHooks, bucket, request, options, style);
 }
 
-function runFollowed<T>(
-  by: Follower,
+function runTraced<T>(
+  hooks: TraceHooks,
   bucket: string,
   request: OperationRequest,
   options: CommonOptions,
-  style: Style<T>,
+  style: ResultStyle<T>,
 ): Promise<T> {
   const step = { kind: 'store', of: bucket, what: request.kind, key: () => decodeKey(request.key) } as const;
-  return by.follow(step, () => runUnseen(bucket, request, options, style));
+  return hooks.trace(step, () => runUntraced(bucket, request, options, style));
 }
 
 /** Traces an operation that consists of several requests as one span. */
-export function asOperation<T>(bucket: string, what: string, key: unknown, fn: () => Promise<T>): Promise<T> {
-  return follower === null ? fn() : follower.follow({ kind: 'store', of: bucket, what, key: () => key }, fn);
+export function traceOperation<T>(bucket: string, what: string, key: unknown, fn: () => Promise<T>): Promise<T> {
+  return traceHooks === null ? fn() : traceHooks.trace({ kind: 'store', of: bucket, what, key: () => key }, fn);
 }
 
-function runUnseen<T>(bucket: string, request: OperationRequest, options: CommonOptions, style: Style<T>): Promise<T> {
+function runUntraced<T>(
+  bucket: string,
+  request: OperationRequest,
+  options: CommonOptions,
+  style: ResultStyle<T>,
+): Promise<T> {
   const at = runningScheduler();
-  if (at === null) return inStyle(refuseNoNode(), style, options);
+  if (at === null) return withErrorStyle(refuseNoNode(), style, options);
   if (options.noQuorum === 'retry' || options.signal !== undefined)
-    return inStyle(runPatiently(at, bucket, request, options, style), style, options);
+    return withErrorStyle(runWithRetries(at, bucket, request, options, style), style, options);
   return new Promise((resolve, reject) => {
     const { env } = at;
     const nowMs = env.now();
     const settle = (settled: Settled): void => {
       if (settled.kind === 'ended') {
         const timeoutMs = nowMs + request.timeoutMs - env.now();
-        const again = runPatiently(at, bucket, { ...request, timeoutMs }, options, style, settled.wasHere);
-        resolve(inStyle(again, style, options));
+        const again = runWithRetries(at, bucket, { ...request, timeoutMs }, options, style, settled.wasRunning);
+        resolve(withErrorStyle(again, style, options));
         return;
       }
-      if (settled.kind === 'lost') return resolve(inStyle(explainLoss(at, bucket), style, options));
+      if (settled.kind === 'lost') return resolve(withErrorStyle(throwProposerLost(at, bucket), style, options));
       try {
         resolve(finish(settled, bucket, options, style));
       } catch (error) {
         reject(error as Error);
       }
     };
-    const engine = engineHere(at, bucket);
+    const engine = localProposer(at, bucket);
     if (engine !== null)
       engine.run(createOperationOf(request, env, nowMs, (settled) => settleFairly(at, settled, settle)));
-    else runElsewhere(at, bucket, request, false, settle);
+    else runOnProposerThread(at, bucket, request, false, settle);
   });
 }
 
@@ -98,33 +103,38 @@ function runUnseen<T>(bucket: string, request: OperationRequest, options: Common
  * Runs a request that only a proposer on this thread can run. Resolves to null, without any effect, if the proposer is
  * not on this thread.
  */
-export async function runHere<T>(
+export async function runOnLocalProposer<T>(
   at: Scheduler,
   bucket: string,
   request: LocalRequest,
   options: CommonOptions,
-  style: Style<T>,
+  style: ResultStyle<T>,
 ): Promise<T | null> {
   const { env } = at;
   const deadline = env.now() + request.timeoutMs;
-  for (let wasHere = false; ; wasHere = true) {
+  for (let wasRunning = false; ; wasRunning = true) {
     if (options.signal?.aborted === true) throw aborted('not-applied');
-    if (wasHere && !isBucketHere(at, bucket)) throw stopped(bucket, 'not-applied');
-    const engine = engineHere(at, bucket);
+    if (wasRunning && !isBucketRunning(at, bucket)) throw stopped(bucket, 'not-applied');
+    const engine = localProposer(at, bucket);
     // A restarted proposer may be on another thread.
     if (engine === null) return null;
     const settled = await runOn(engine, at, { ...request, timeoutMs: deadline - env.now() }, options.signal);
     if (settled.kind === 'ended') {
-      await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restarting(bucket));
+      await pauseBefore(deadline, RESTART_MS, env, options.signal, () => restartTimeout(bucket));
       continue;
     }
-    if (settled.kind === 'lost') return explainLoss(at, bucket);
+    if (settled.kind === 'lost') return throwProposerLost(at, bucket);
     if (settled.kind !== 'no_quorum' || options.noQuorum !== 'retry') return finish(settled, bucket, options, style);
-    await pauseBefore(deadline, RETRY_MS, env, options.signal, () => noQuorumInTime(bucket));
+    await pauseBefore(deadline, RETRY_MS, env, options.signal, () => quorumTimeout(bucket));
   }
 }
 
-function finish<T>(outcome: Finished, bucket: string, options: CommonOptions, { answer, refuse }: Style<T>): T {
+function finish<T>(
+  outcome: Finished,
+  bucket: string,
+  options: CommonOptions,
+  { onSuccess: answer, onError: refuse }: ResultStyle<T>,
+): T {
   return isDone(outcome) ? answer(outcome) : refuse(failureOf(outcome, bucket), options.noQuorum === 'fail');
 }
 
@@ -135,14 +145,18 @@ type Finished = Exclude<Settled, { readonly kind: 'ended' | 'lost' }>;
  * Throws the error for an operation whose proposer exited after sending it. It waits briefly to tell a stopping bucket
  * (`stopped`) from a restarting proposer (`unknown`).
  */
-async function explainLoss(at: Scheduler, bucket: string): Promise<never> {
+async function throwProposerLost(at: Scheduler, bucket: string): Promise<never> {
   const deadline = at.env.now() + STOPPING_MS;
-  while (isBucketHere(at, bucket) && at.env.now() < deadline) await pause(at.env, RESTART_MS);
-  throw isBucketHere(at, bucket) ? unknownOutcome(bucket) : stopped(bucket, 'unknown');
+  while (isBucketRunning(at, bucket) && at.env.now() < deadline) await pause(at.env, RESTART_MS);
+  throw isBucketRunning(at, bucket) ? unknownOutcome(bucket) : stopped(bucket, 'unknown');
 }
 
 /** Passes a `StoreError` from `work` to the error handler of the caller's style. */
-export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options: CommonOptions): Promise<T> {
+export async function withErrorStyle<T>(
+  work: Promise<T>,
+  { onError: refuse }: ResultStyle<T>,
+  options: CommonOptions,
+): Promise<T> {
   try {
     return await work;
   } catch (error) {
@@ -155,10 +169,10 @@ export async function inStyle<T>(work: Promise<T>, { refuse }: Style<T>, options
  * Rejects a request that too few members answered: with `no_quorum`, or with `no_bucket` if the bucket is not running.
  */
 export function refuseUnanswered(at: Scheduler, bucket: string): Promise<never> {
-  return refuseNextTurn(at.env, isBucketHere(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
+  return refuseNextTurn(at.env, isBucketRunning(at, bucket) ? noQuorum(bucket) : noBucket(bucket));
 }
 
-function engineHere(at: Scheduler, bucket: string): LocalProposer | null {
+function localProposer(at: Scheduler, bucket: string): LocalProposer | null {
   return localBucket(at, bucket)?.proposer ?? null;
 }
 
@@ -166,32 +180,32 @@ function engineHere(at: Scheduler, bucket: string): LocalProposer | null {
  * The slow path. It supports `signal`, and retries while the proposer is restarting or, with `noQuorum: 'retry'`, while
  * there is no quorum.
  */
-async function runPatiently<T>(
+async function runWithRetries<T>(
   at: Scheduler,
   bucket: string,
   request: OperationRequest,
   options: CommonOptions,
-  style: Style<T>,
-  hadBegun = false,
+  style: ResultStyle<T>,
+  hasStarted = false,
 ): Promise<T> {
   const { signal } = options;
   const { env } = at;
   const deadline = env.now() + request.timeoutMs;
-  let wasHere = hadBegun;
+  let wasRunning = hasStarted;
   for (;;) {
     if (signal?.aborted === true) throw aborted('not-applied');
     const settled = await runOnce(at, bucket, { ...request, timeoutMs: deadline - env.now() }, signal);
     if (settled.kind === 'ended') {
-      wasHere ||= settled.wasHere;
-      if (!isBucketHere(at, bucket)) {
-        if (wasHere) throw stopped(bucket, 'not-applied');
+      wasRunning ||= settled.wasRunning;
+      if (!isBucketRunning(at, bucket)) {
+        if (wasRunning) throw stopped(bucket, 'not-applied');
         return refuseNextTurn(env, noBucket(bucket));
       }
-      await pauseBefore(deadline, RESTART_MS, env, signal, () => restarting(bucket));
-    } else if (settled.kind === 'lost') return explainLoss(at, bucket);
+      await pauseBefore(deadline, RESTART_MS, env, signal, () => restartTimeout(bucket));
+    } else if (settled.kind === 'lost') return throwProposerLost(at, bucket);
     else if (settled.kind === 'no_quorum' && options.noQuorum === 'retry') {
-      wasHere = true;
-      await pauseBefore(deadline, RETRY_MS, env, signal, () => noQuorumInTime(bucket));
+      wasRunning = true;
+      await pauseBefore(deadline, RETRY_MS, env, signal, () => quorumTimeout(bucket));
     } else return finish(settled, bucket, options, style);
   }
 }
@@ -201,9 +215,9 @@ async function pauseBefore(
   ms: number,
   env: Env,
   signal: AbortSignal | undefined,
-  tooLate: () => StoreError,
+  timeoutError: () => StoreError,
 ): Promise<void> {
-  if (env.now() + ms > deadline) return refuseNextTurn(env, tooLate());
+  if (env.now() + ms > deadline) return refuseNextTurn(env, timeoutError());
   await pause(env, ms, signal);
 }
 
@@ -213,7 +227,7 @@ function runOnce(
   request: OperationRequest,
   signal: AbortSignal | undefined,
 ): Promise<Settled> {
-  const engine = engineHere(at, bucket);
+  const engine = localProposer(at, bucket);
   if (engine !== null) return runOn(engine, at, request, signal);
   return new Promise((resolve, reject) => {
     let cancel: Cancel | null = null;
@@ -228,7 +242,7 @@ function runOnce(
       else if (settled.kind === 'unknown' || settled.kind === 'lost') reject(aborted('unknown'));
       else resolve(settled);
     };
-    cancel = runElsewhere(at, bucket, request, signal !== undefined, settle);
+    cancel = runOnProposerThread(at, bucket, request, signal !== undefined, settle);
   });
 }
 
@@ -256,12 +270,12 @@ function runOn(
   });
 }
 
-function restarting(bucket: string): StoreError {
+function restartTimeout(bucket: string): StoreError {
   const message = `bucket ${bucket}: timed out while its proposer on this node was restarting or unresponsive; the operation had no effect`;
   return new StoreError('timeout', 'not-applied', message);
 }
 
-function noQuorumInTime(bucket: string): StoreError {
+function quorumTimeout(bucket: string): StoreError {
   return new StoreError(
     'timeout',
     'not-applied',
@@ -284,7 +298,7 @@ function settleFairly(at: Scheduler, settled: Settled, settle: Settle): void {
   const all = [[settle, settled] as const];
   deferredResults.set(at, all);
   at.env.yieldTurn(() => {
-    for (const [give, answer] of all) give(answer);
+    for (const [deliver, answer] of all) deliver(answer);
     deferredResults.delete(at);
   });
 }

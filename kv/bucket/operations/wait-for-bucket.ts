@@ -1,15 +1,15 @@
 /** `waitForBucket`: waits until a bucket is available on this node. */
 import type { Atom } from '../../../runtime/index.ts';
 import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
-import { isBucketHere } from '../client.ts';
-import { askReadiness } from '../proposer/proposer-server.ts';
+import { isBucketRunning } from '../client.ts';
+import { queryReadiness } from '../proposer/proposer-server.ts';
 import type { OperationRequest } from '../requests.ts';
 import { aborted, stopped, StoreError } from '../../errors.ts';
 import { CLUSTER } from '../../common/cast.ts';
 import { PROBE_KEY } from '../../storage/storable.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
-import type { Style } from './results.ts';
-import { asOperation, RETRY_MS, runRequest } from './run-request.ts';
+import type { ResultStyle } from './results.ts';
+import { traceOperation, RETRY_MS, runRequest } from './run-request.ts';
 import { refuseNoNode } from '../../common/scheduler.ts';
 import { pause, within } from '../../common/waiting.ts';
 
@@ -17,9 +17,9 @@ import { pause, within } from '../../common/waiting.ts';
 const PROBE_MS = 500;
 const PROBE_MS_MAX = 4000;
 /** The minimum wait for the bucket's thread to report its readiness, even if `timeoutMs` is shorter. */
-const ANSWER_MS = 1000;
+const READINESS_WAIT_MS_MIN = 1000;
 const FIRST_PAUSE_MS = 2;
-const IS_ANSWERED: Style<boolean> = { answer: () => true, refuse: () => false };
+const IS_ANSWERED: ResultStyle<boolean> = { onSuccess: () => true, onError: () => false };
 
 /**
  * Waits until a bucket is available: a quorum of its members has answered a read, and this node votes if it is a voter
@@ -46,21 +46,26 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
   const at = runningScheduler() ?? (await refuseNoNode());
   const { env } = at;
   const deadline = env.now() + timeoutMs;
-  let patienceMs = PROBE_MS;
+  let probeTimeoutMs = PROBE_MS;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(RETRY_MS, 1.5 * pauseMs)) {
     if (signal?.aborted === true) throw aborted('not-applied');
-    const state = await within(askReadiness(at, name), env, Math.max(ANSWER_MS, deadline - env.now()), signal);
-    const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(patienceMs, deadline - env.now());
+    const state = await within(
+      queryReadiness(at, name),
+      env,
+      Math.max(READINESS_WAIT_MS_MIN, deadline - env.now()),
+      signal,
+    );
+    const probeMs = timeoutMs === 0 ? PROBE_MS : Math.min(probeTimeoutMs, deadline - env.now());
     if (state?.hasCluster === false && at.whereis(CLUSTER) === undefined) return;
     if (state?.isReady === true) {
       if (await isAnswered(name, probeMs, signal)) return;
-      patienceMs = Math.min(PROBE_MS_MAX, 2 * patienceMs);
+      probeTimeoutMs = Math.min(PROBE_MS_MAX, 2 * probeTimeoutMs);
     }
     if (env.now() >= deadline) {
-      const silent = isBucketHere(at, name)
+      const noReplyReason = isBucketRunning(at, name)
         ? 'it is restarting on this node, or its thread is unresponsive'
         : `this node does not run bucket ${name}`;
-      const why = state === null ? silent : (state.waits ?? 'fewer than a quorum of its members answer');
+      const why = state === null ? noReplyReason : (state.waits ?? 'fewer than a quorum of its members answer');
       throw new StoreError('timeout', 'not-applied', `timed out waiting for bucket ${name}: ${why}`);
     }
     await pause(env, pauseMs, signal);
@@ -72,5 +77,7 @@ function isAnswered(bucket: string, timeoutMs: number, signal: AbortSignal | und
   const options = signal === undefined ? {} : { signal };
   const probe: OperationRequest = { kind: 'get', key: PROBE_KEY, timeoutMs };
   // The probe key is not a term, so the trace span gets no key.
-  return asOperation(bucket, 'probe', null, () => runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false));
+  return traceOperation(bucket, 'probe', null, () =>
+    runRequest(bucket, probe, options, IS_ANSWERED).catch(() => false),
+  );
 }

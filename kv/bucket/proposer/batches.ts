@@ -1,21 +1,21 @@
 /** Batches the outgoing messages of a proposer. All members get the same batch, so it is encoded once. */
 import type { Env, Self, TimerHandle } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
-import type { Config, Forget, RegisterRequest } from '../../paxos/messages.ts';
+import type { Config, Purge, RegisterRequest } from '../../paxos/messages.ts';
 import { acceptorName } from '../../common/bucket-names.ts';
 import type { Needs } from '../context.ts';
 import {
-  createTicket,
+  createNonce,
   HINTS_MAX,
   pushRequest,
   REQUESTS_MAX,
   requestTerm,
-  sealOf,
-  type FarMember,
+  recipientIdOf,
+  type RemoteMember,
   type ReplyBatch,
 } from '../wire.ts';
 
-interface Recipient extends FarMember {
+interface Recipient extends RemoteMember {
   readonly place: number;
 }
 
@@ -41,24 +41,31 @@ export class Batches {
     this.#members = config.members.flatMap((member, place) => {
       if (member.name === self.node) return [];
       const to = tuple2(name, nameAtom(member.name));
-      return [{ place, to, seal: sealOf(config.cluster, shared.bucket, member), ticket: createTicket(shared.env) }];
+      return [
+        {
+          place,
+          to,
+          recipientId: recipientIdOf(config.cluster, shared.bucket, member),
+          nonce: createNonce(shared.env),
+        },
+      ];
     });
   }
 
   add(places: number, message: RegisterRequest): void {
     if (this.#members.length === 0) return;
-    if (places !== this.#places) this.post();
+    if (places !== this.#places) this.flush();
     this.#places = places;
     pushRequest(this.#writer, message);
     if (message.kind === 'chosen' ? ++this.#hints < HINTS_MAX : ++this.#count < REQUESTS_MAX) return;
     // A full batch is flushed at once, so that the acceptors work on it while this node builds the next one.
-    this.post();
+    this.flush();
     const { outside } = innerOf(this.#self).scheduler;
-    for (const { to } of this.#members) outside.hurry(to[1]);
+    for (const { to } of this.#members) outside.flush(to[1]);
   }
 
   /** Sends the current batch, as one message per recipient. */
-  post(): void {
+  flush(): void {
     if (this.#writer.position === 0) return;
     const bytes = this.#writer.take();
     this.#count = this.#hints = 0;
@@ -72,13 +79,13 @@ export class Batches {
    * Whether a batch of replies comes from a member that was asked. Only that member knows its nonce, and it may reply
    * only under its own index. In another epoch it may have another index, or none.
    */
-  isFromRecipient({ ticket, place, epoch }: ReplyBatch): boolean {
-    const asked = this.#members.find((member) => member.ticket === ticket);
-    return asked !== undefined && (place === asked.place || place < 0 || epoch !== this.#epoch);
+  isFromRecipient({ nonce, place, epoch }: ReplyBatch): boolean {
+    const recipient = this.#members.find((member) => member.nonce === nonce);
+    return recipient !== undefined && (place === recipient.place || place < 0 || epoch !== this.#epoch);
   }
 }
 
-const HOLD_MS = 100;
+const PURGE_DELAY_MS = 100;
 
 /**
  * Delays the purging of tombstones by 100 to 200 ms. A purge raises the low-water mark, so a put that is still in
@@ -87,17 +94,17 @@ const HOLD_MS = 100;
  */
 export class PurgeDelay {
   readonly #env: Env;
-  readonly #send: (messages: readonly Forget[]) => void;
-  #fresh: Forget[] = [];
-  #held: Forget[] = [];
+  readonly #send: (messages: readonly Purge[]) => void;
+  #fresh: Purge[] = [];
+  #held: Purge[] = [];
   #timer: TimerHandle | null = null;
 
-  constructor(env: Env, send: (messages: readonly Forget[]) => void) {
+  constructor(env: Env, send: (messages: readonly Purge[]) => void) {
     this.#env = env;
     this.#send = send;
   }
 
-  add(message: Forget): void {
+  add(message: Purge): void {
     this.#fresh.push(message);
     this.#arm();
   }
@@ -107,7 +114,7 @@ export class PurgeDelay {
   }
 
   #arm(): void {
-    this.#timer ??= this.#env.setTimer(HOLD_MS, this.#onTime, true);
+    this.#timer ??= this.#env.setTimer(PURGE_DELAY_MS, this.#onTime, true);
   }
 
   readonly #onTime = (): void => {

@@ -11,7 +11,7 @@ import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } f
 type Engine = Pick<LocalProposer, 'run' | 'cancel'>;
 
 /** The outcomes that wait to be sent to one client. */
-interface Answers {
+interface Outbox {
   readonly client: Pid;
   readonly writer: TermWriter;
 }
@@ -20,7 +20,7 @@ export class ClientService {
   readonly #engine: Engine;
   readonly #self: Self;
   readonly #env: Env;
-  readonly #outboxes: Map<string, Answers> = new Map();
+  readonly #outboxes: Map<string, Outbox> = new Map();
   /** The running operations that can be canceled, by client and id. Most operations cannot be. */
   readonly #cancellable: Map<string, Operation> = new Map();
   #isFlushing = false;
@@ -34,29 +34,29 @@ export class ClientService {
   onRun(client: Pid, bytes: Uint8Array): void {
     const now = this.#env.now();
     readRuns(bytes, (id, request, isCancellable) => {
-      const at = isCancellable ? placeOf(client, id) : null;
+      const cancelKey = isCancellable ? operationKey(client, id) : null;
       const settle: Settle = (settled) => {
-        if (at !== null) this.#cancellable.delete(at);
+        if (cancelKey !== null) this.#cancellable.delete(cancelKey);
         pushOutcome(this.#outboxOf(client).writer, id, settled, request.kind === 'put');
         this.#armFlush();
       };
       const operation = createOperationOf(request, this.#env, now, settle);
-      if (at !== null) this.#cancellable.set(at, operation);
+      if (cancelKey !== null) this.#cancellable.set(cancelKey, operation);
       this.#engine.run(operation);
     });
   }
 
   onCancel(client: Pid, ids: readonly number[]): void {
     for (const id of ids) {
-      const operation = this.#cancellable.get(placeOf(client, id));
+      const operation = this.#cancellable.get(operationKey(client, id));
       if (operation !== undefined) this.#engine.cancel(operation);
     }
   }
 
-  #outboxOf(client: Pid): Answers {
+  #outboxOf(client: Pid): Outbox {
     const known = this.#outboxes.get(client.key);
     if (known !== undefined) return known;
-    const outbox: Answers = { client, writer: new TermWriter() };
+    const outbox: Outbox = { client, writer: new TermWriter() };
     this.#outboxes.set(client.key, outbox);
     return outbox;
   }
@@ -75,6 +75,6 @@ export class ClientService {
   };
 }
 
-function placeOf(client: Pid, id: number): string {
+function operationKey(client: Pid, id: number): string {
   return `${client.key} ${id}`;
 }

@@ -6,7 +6,7 @@
  * - `Contenders` lets only one operation per key retry after a conflict.
  * - `OvertakenPuts` wakes a put that lost a collision as soon as the winner's value is chosen.
  */
-import { Line } from '../../../runtime/internal.ts';
+import { FifoSet } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Acceptor } from '../../paxos/acceptor.ts';
 import { attempt, hasQuorum } from '../../paxos/attempt.ts';
@@ -26,7 +26,7 @@ const SPARE_SHARE = 0.1;
  */
 export class ChangeQueue {
   /** The waiting changes of each key that has a change in flight. Null until a change waits. */
-  readonly #queues: Map<Key, Line<Operation> | null> = new KeyMap();
+  readonly #queues: Map<Key, FifoSet<Operation> | null> = new KeyMap();
   readonly waiting: Set<Operation> = new Set();
 
   has(key: Key): boolean {
@@ -41,7 +41,7 @@ export class ChangeQueue {
       this.#queues.set(key, null);
       return true;
     }
-    if (queue === null) this.#queues.set(key, (queue = new Line()));
+    if (queue === null) this.#queues.set(key, (queue = new FifoSet()));
     queue.add(operation);
     this.waiting.add(operation);
     return false;
@@ -78,18 +78,18 @@ interface Contest {
   leader: Operation;
   /** The total duration of the leader's failed attempts. */
   lostMs: number;
-  readonly queue: Line<Operation>;
+  readonly queue: FifoSet<Operation>;
 }
 
 const NONE: readonly Operation[] = [];
 
 /** Reads and puts write nothing if they find a chosen value, so they can resume together. */
-const goesTogether = ({ kind }: Operation): boolean => kind === 'read' || kind === 'put';
+const canResumeTogether = ({ kind }: Operation): boolean => kind === 'read' || kind === 'put';
 
 /** Whether the operation backs off because of a conflict: it met a higher ballot, or it found no settled value. */
 export function isContending(core: Proposer, { kind, attempts, refused }: Operation): boolean {
   const hasExhaustedRereads = kind === 'read' && attempts > core.limits.rereads;
-  return hasQuorum(core, core.idle) && ((refused & ~core.idle) !== 0 || hasExhaustedRereads);
+  return hasQuorum(core, core.inactive) && ((refused & ~core.inactive) !== 0 || hasExhaustedRereads);
 }
 
 /**
@@ -99,7 +99,7 @@ export function isContending(core: Proposer, { kind, attempts, refused }: Operat
  */
 export function isOutdated(own: Acceptor, key: Key, next: Ballot): boolean {
   const entry = own.keys.get(key);
-  return isLower(next, entry === undefined ? own.floor : maxBallot(entry.acceptedAt, entry.floorBefore));
+  return isLower(next, entry === undefined ? own.lowWater : maxBallot(entry.acceptedAt, entry.lowWaterBefore));
 }
 
 /** Resumes an operation that has waited between two attempts. A read restarts, because a plain read may now suffice. */
@@ -141,7 +141,7 @@ export class Contenders {
   onLost(operation: Operation, nowMs: number, attemptMs: number): number | null {
     let contest = this.#contestOf(operation);
     if (contest === undefined)
-      this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, queue: new Line() }));
+      this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, queue: new FifoSet() }));
     if (contest.leader !== operation) {
       contest.queue.add(operation);
       return null;
@@ -163,8 +163,8 @@ export class Contenders {
     }
     const { first } = contest.queue;
     if (first === undefined) return this.dissolve(operation);
-    const next = goesTogether(first) ? [...contest.queue].filter(goesTogether) : [first];
-    if (goesTogether(first) && next.length === contest.queue.size) return this.dissolve(operation);
+    const next = canResumeTogether(first) ? [...contest.queue].filter(canResumeTogether) : [first];
+    if (canResumeTogether(first) && next.length === contest.queue.size) return this.dissolve(operation);
     contest.leader = first;
     contest.lostMs = 0;
     return this.#take(contest, next);

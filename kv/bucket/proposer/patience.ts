@@ -11,20 +11,20 @@ import { quorumSize } from '../../paxos/quorum.ts';
 
 /** The upper limit for the timeout of an attempt. */
 const ATTEMPT_MS_MAX = 20_000;
-const GIVEN_UP_MAX = 1024;
+const TIMED_OUT_MAX = 1024;
 /** Each fast write shrinks the timeout by this factor. */
 const DECAY = 0.9;
 /** If no write has been measured for this long, the next successful read resets the timeout. */
-const FORGET_MS = 60_000;
+const RESET_AFTER_MS = 60_000;
 
 /**
  * An adaptive timeout for attempts. It triples when a reply arrives for an attempt that has timed out, and decays as
  * writes get faster. Silence alone never increases it, so a proposer retries promptly after a network partition.
  */
-export class Patience {
+export class AttemptTimeout {
   readonly limits: ProposerLimits & { attemptMs: number } = { ...PROPOSER_LIMITS };
   /** The attempts that timed out, by round, each with the timeout that applied to it. */
-  readonly #givenUp: Map<number, number> = new Map();
+  readonly #timedOut: Map<number, number> = new Map();
   #measuredMs = 0;
 
   /**
@@ -34,21 +34,21 @@ export class Patience {
   onBackOff({ ballot, sentAtMs, refused }: Operation, nowMs: number): void {
     if (refused !== 0 || nowMs - sentAtMs < this.limits.attemptMs) return;
     this.#measuredMs = nowMs;
-    if (this.#givenUp.size >= GIVEN_UP_MAX) this.#givenUp.clear();
-    this.#givenUp.set(ballot.round, this.limits.attemptMs);
+    if (this.#timedOut.size >= TIMED_OUT_MAX) this.#timedOut.clear();
+    this.#timedOut.set(ballot.round, this.limits.attemptMs);
   }
 
   onReply(proposer: Proposer, reply: RegisterReply, nowMs: number): void {
-    waitBehind(proposer, reply, nowMs);
-    this.onHeard(reply.ballot.round);
+    extendBehindLargeReply(proposer, reply, nowMs);
+    this.onRoundAnswered(reply.ballot.round);
   }
 
   /** Increases the timeout if the reply belongs to an attempt that timed out. */
-  onHeard(round: number): void {
-    const waitedMs = this.#givenUp.size === 0 ? undefined : this.#givenUp.get(round);
+  onRoundAnswered(round: number): void {
+    const waitedMs = this.#timedOut.size === 0 ? undefined : this.#timedOut.get(round);
     if (waitedMs === undefined) return;
-    this.#givenUp.delete(round);
-    this.#allow(Math.max(this.limits.attemptMs, 3 * waitedMs));
+    this.#timedOut.delete(round);
+    this.#setTimeout(Math.max(this.limits.attemptMs, 3 * waitedMs));
   }
 
   /** Adapts the timeout to the latency of a successful write. Reads are not measured, because they wait for no disk. */
@@ -57,11 +57,11 @@ export class Patience {
     if (attemptMs === PROPOSER_LIMITS.attemptMs) return;
     if (isExposed) {
       this.#measuredMs = nowMs;
-      this.#allow(Math.max(DECAY * attemptMs, 3 * Math.min(attemptMs, nowMs - sentAtMs)));
-    } else if (nowMs - this.#measuredMs > FORGET_MS) this.#allow(0);
+      this.#setTimeout(Math.max(DECAY * attemptMs, 3 * Math.min(attemptMs, nowMs - sentAtMs)));
+    } else if (nowMs - this.#measuredMs > RESET_AFTER_MS) this.#setTimeout(0);
   }
 
-  #allow(wantedMs: number): void {
+  #setTimeout(wantedMs: number): void {
     this.limits.attemptMs = Math.max(PROPOSER_LIMITS.attemptMs, Math.floor(Math.min(wantedMs, ATTEMPT_MS_MAX)));
   }
 }
@@ -71,7 +71,7 @@ export class Patience {
  * with the members that have not replied. Once a quorum has replied, those members get only as much time again as has
  * passed. Otherwise one unresponsive member would cost every contended attempt the full `attemptMs`.
  */
-export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs: number): void {
+export function shortenRefusedAttempts({ running, config, inactive: idle, limits }: Proposer, nowMs: number): void {
   for (const operation of running.values()) {
     const { phase, refused, answered, accepted, sentAtMs, wakeAtMs } = operation;
     const nacked = refused & ~idle;
@@ -85,20 +85,20 @@ export function hurryRefused({ running, config, idle, limits }: Proposer, nowMs:
  * Extends the timeouts of running attempts when a large reply arrives, because their own replies may be queued behind
  * it. A retry would put its value on the wire again, and the queue would never drain.
  */
-function waitBehind({ running, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
+function extendBehindLargeReply({ running, limits }: Proposer, reply: RegisterReply, nowMs: number): void {
   const cell = reply.kind === 'state' || reply.kind === 'promise' ? reply.cell : null;
   if (valueBytes(cell) < LARGE_BYTES) return;
   for (const operation of running.values()) {
     const { phase, refused, sentAtMs, wakeAtMs } = operation;
-    const isAsking = (phase === 'reading' || phase === 'preparing') && !isAnswered(operation);
-    if (refused === 0 && (isAsking || phase === 'accepting'))
+    const awaitsReplies = (phase === 'reading' || phase === 'preparing') && !isAnswered(operation);
+    if (refused === 0 && (awaitsReplies || phase === 'accepting'))
       operation.wakeAtMs = Math.max(wakeAtMs, Math.min(nowMs + limits.attemptMs, sentAtMs + ATTEMPT_MS_MAX));
   }
 }
 
 /** The time until the next timeout or deadline of a running operation, at most `maxMs`. */
-export function quietMs({ running }: Proposer, nowMs: number, mostMs: number): number {
-  let dueMs = nowMs + mostMs;
+export function timeUntilDue({ running }: Proposer, nowMs: number, maxMs: number): number {
+  let dueMs = nowMs + maxMs;
   for (const { wakeAtMs, deadlineMs } of running.values()) dueMs = Math.min(dueMs, wakeAtMs, deadlineMs);
   return dueMs - nowMs;
 }

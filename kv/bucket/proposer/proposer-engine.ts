@@ -16,7 +16,7 @@ import { reasonOf } from '../../../runtime/internal.ts';
 import { maskOf, type BucketView } from '../../membership/view.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
 import { GAVE_UP } from '../../paxos/decide.ts';
-import type { Chosen, Forget, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
+import type { Chosen, Purge, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../paxos/proposer-state.ts';
 import {
@@ -37,21 +37,21 @@ import { readReplies, type ReplyBatch } from '../wire.ts';
 import { Batches, PurgeDelay } from './batches.ts';
 import { ChangeQueue, Contenders, isContending, isOutdated, OvertakenPuts, resume } from './contention.ts';
 import { OperationCounts } from './operation-counts.ts';
-import { hurryRefused, Patience, quietMs } from './patience.ts';
+import { shortenRefusedAttempts, AttemptTimeout, timeUntilDue } from './patience.ts';
 
 const TICK_MS = 2;
 /**
  * The longest interval between ticks, used while no running operation is due. A queued operation may therefore time out
  * this much after its deadline.
  */
-const QUIET_MS = 20;
+const TICK_MS_MAX = 20;
 /** The pause between two scans for expired operations, per queued operation. Long queues are scanned less often. */
-const LOOK_MS_EACH = 0.002;
+const SCAN_PAUSE_MS_PER_OPERATION = 0.002;
 /** The most queued operations that time out in one tick, so that heartbeats are not delayed. */
-const LATE_AT_ONCE = 4096;
-const EFFECTS_KEPT = 64;
+const EXPIRED_PER_TICK = 4096;
+const EFFECTS_BEFORE_RESET = 64;
 /** The outcome of an operation that was canceled or timed out before it started, and so had no effect. */
-const NOT_DONE: Settled = { kind: 'no_quorum' };
+const NOT_STARTED: Settled = { kind: 'no_quorum' };
 
 type Shared = Needs<'bucket' | 'env' | 'acceptor'>;
 
@@ -63,86 +63,86 @@ export class ProposerEngine implements LocalProposer {
   readonly counts: OperationCounts = new OperationCounts();
   readonly #shared: Shared;
   readonly #self: Self;
-  readonly #sendElsewhere: SendRequest | null;
+  readonly #sendToBackend: SendRequest | null;
   readonly #effects: ProposerEffect[] = [];
   /** The number of effects already applied. The array is emptied only occasionally, because V8 then reallocates it. */
-  #carried = 0;
+  #appliedCount = 0;
   readonly #changes: ChangeQueue = new ChangeQueue();
   readonly #contenders: Contenders = new Contenders();
   readonly #admission: Admission = new Admission(
     () => this.hasQuorum(),
     () => this.#shared.acceptor?.core ?? null,
   );
-  readonly #patience: Patience = new Patience();
-  #isPumping = false;
+  readonly #attemptTimeout: AttemptTimeout = new AttemptTimeout();
+  #isApplying = false;
   #nowMs = 0;
   batches: Batches | null = null;
   #ownPlace = -1;
   #flushArmed = false;
   #tick: TimerHandle | null = null;
   #tickAtMs = 0;
-  #lookAtMs = 0;
+  #nextExpiryScanMs = 0;
   #isClosed = false;
   view: BucketView | null = null;
-  readonly #forgetting: PurgeDelay;
+  readonly #purgeDelay: PurgeDelay;
   readonly #overtaken: OvertakenPuts;
 
-  constructor(shared: Shared, self: Self, sendElsewhere: SendRequest | null = null) {
-    this.#sendElsewhere = sendElsewhere;
+  constructor(shared: Shared, self: Self, sendToBackend: SendRequest | null = null) {
+    this.#sendToBackend = sendToBackend;
     this.#shared = shared;
     this.#self = self;
     const { env } = shared;
-    this.#forgetting = new PurgeDelay(env, (messages) => this.#forget(messages));
-    this.core = createProposer(Math.max(1, Math.floor(env.random() * 2 ** 53)), this.#patience.limits);
+    this.#purgeDelay = new PurgeDelay(env, (messages) => this.#sendPurges(messages));
+    this.core = createProposer(Math.max(1, Math.floor(env.random() * 2 ** 53)), this.#attemptTimeout.limits);
     this.#overtaken = new OvertakenPuts(shared, this.core);
   }
 
   run(operation: Operation): void {
     if (this.#isClosed) return this.#settle(operation, ENDED);
-    operation.sinceMs = this.#look();
+    operation.sinceMs = this.#readClock();
     // A collect would silently supersede the ballot that the key's running change reserves for its successor. A change
     // that started with that ballot could not determine its own outcome.
     if (operation.kind === 'collect' && this.#changes.has(operation.key)) return this.#settle(operation, GAVE_UP);
     if (operation.kind === 'change' && !this.#changes.enter(operation)) return this.#armTick();
     this.#start(operation);
-    this.#pump();
+    this.#applyEffects();
   }
 
   cancel(operation: Operation): void {
-    if (this.#changes.remove(operation)) return this.#settle(operation, NOT_DONE);
+    if (this.#changes.remove(operation)) return this.#settle(operation, NOT_STARTED);
     if (this.#contenders.waiting.has(operation) || this.#admission.remove(operation)) {
-      this.#settle(operation, NOT_DONE);
+      this.#settle(operation, NOT_STARTED);
       if (operation.kind === 'change') this.#startNextChange(operation);
-      return this.#pump();
+      return this.#applyEffects();
     }
     cancelOperation(this.core, operation, this.#effects);
-    this.#pump();
+    this.#applyEffects();
   }
 
   onReplies(batch: ReplyBatch): void {
     if (this.batches?.isFromRecipient(batch) !== true) return;
-    const now = this.#look();
+    const now = this.#readClock();
     stepClock(this.core, batch.clock);
     const take = (reply: RegisterReply): void => {
-      this.#patience.onReply(this.core, reply, now);
+      this.#attemptTimeout.onReply(this.core, reply, now);
       stepReply(this.core, reply, now, this.#effects);
-      this.#pump();
+      this.#applyEffects();
     };
-    readReplies(batch, this.core.running, take, this.#onLate);
+    readReplies(batch, this.core.running, take, this.#onLateReply);
   }
 
-  readonly #onLate = (round: number): void => {
-    this.#patience.onHeard(round);
+  readonly #onLateReply = (round: number): void => {
+    this.#attemptTimeout.onRoundAnswered(round);
     if (this.#admission.onReply(round)) this.#armTick(0);
   };
 
-  heard(reply: RegisterReply): void {
+  onReply(reply: RegisterReply): void {
     if (this.#isClosed) return;
-    this.#patience.onReply(this.core, reply, this.#look());
+    this.#attemptTimeout.onReply(this.core, reply, this.#readClock());
     // A reply from the local acceptor does not show that the network has drained, unless there is no other member.
-    if (reply.from !== this.#ownPlace || this.core.config?.size === 1) this.#onLate(reply.ballot.round);
+    if (reply.from !== this.#ownPlace || this.core.config?.size === 1) this.#onLateReply(reply.ballot.round);
     stepReply(this.core, reply, this.#nowMs, this.#effects);
-    this.#pump();
+    this.#applyEffects();
   }
 
   onView(view: BucketView): void {
@@ -152,34 +152,34 @@ export class ProposerEngine implements LocalProposer {
     if (config === null) return;
     this.#ownPlace = config.members.findIndex((m) => view.me !== null && sameMember(m, view.me));
     const connected = maskOf(config, view);
-    const now = this.#look();
-    const isAnew = config.cluster !== this.core.config?.cluster;
-    if (isAnew || config.epoch !== this.core.config?.epoch) {
+    const now = this.#readClock();
+    const isNewCluster = config.cluster !== this.core.config?.cluster;
+    if (isNewCluster || config.epoch !== this.core.config?.epoch) {
       this.#flush();
       // This is a new cluster. An operation that may have taken effect in the old one must not be applied a second
       // time.
-      const exposed = isAnew ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
+      const exposed = isNewCluster ? [...this.core.running.values()].filter(({ isExposed }) => isExposed) : [];
       for (const operation of exposed) cancelOperation(this.core, operation, this.#effects);
-      if (this.#sendElsewhere === null) this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
+      if (this.#sendToBackend === null) this.batches = new Batches(this.#shared, this.#self, config, this.core.number);
       stepConfig(this.core, config, connected, now, this.#effects);
     } else {
       for (let place = 0; place < config.members.length; place++) {
-        const is = (connected & (1 << place)) !== 0;
-        const was = (this.core.connected & (1 << place)) !== 0;
-        if (is !== was) stepConnected(this.core, place, is, now, this.#effects);
+        const isConnected = (connected & (1 << place)) !== 0;
+        const wasConnected = (this.core.connected & (1 << place)) !== 0;
+        if (isConnected !== wasConnected) stepConnected(this.core, place, isConnected, now, this.#effects);
       }
     }
-    this.#pump();
+    this.#applyEffects();
   }
 
-  overheard({ key }: RegisterRequest): void {
+  onPeerRequest({ key }: RegisterRequest): void {
     const operation = this.#isClosed ? null : this.#overtaken.take(key);
     if (operation === null) return;
-    wake(this.core, operation, this.#look(), this.#effects);
-    this.#pump();
+    wake(this.core, operation, this.#readClock(), this.#effects);
+    this.#applyEffects();
   }
 
-  isWhole(): boolean {
+  areAllConnected(): boolean {
     const { config, connected } = this.core;
     return config !== null && connected === (1 << config.members.length) - 1;
   }
@@ -202,7 +202,7 @@ export class ProposerEngine implements LocalProposer {
     this.#isClosed = true;
     this.#tick?.cancel();
     for (const operation of this.#waiting()) this.#settle(operation, ENDED);
-    this.#forgetting.close();
+    this.#purgeDelay.close();
     for (const operation of this.core.running.values()) {
       // An operation in the `collecting` phase has already received its outcome.
       if (operation.phase !== 'collecting') this.#settle(operation, operation.isExposed ? LOST : ENDED);
@@ -243,30 +243,30 @@ export class ProposerEngine implements LocalProposer {
   }
 
   /** Reads the clock and caches the time for all work that one outside call causes. */
-  #look(): number {
+  #readClock(): number {
     return (this.#nowMs = this.#shared.env.now());
   }
 
   /** Applies effects until none is left. Replies from the local acceptor add further effects. */
-  #pump(): void {
-    if (this.#isPumping) return;
-    this.#isPumping = true;
+  #applyEffects(): void {
+    if (this.#isApplying) return;
+    this.#isApplying = true;
     const effects = this.#effects;
     try {
-      while (this.#carried < effects.length) this.#carryOut(effects[this.#carried++] as ProposerEffect);
+      while (this.#appliedCount < effects.length) this.#applyEffect(effects[this.#appliedCount++] as ProposerEffect);
     } catch (error) {
       // The proposer's state may be inconsistent, so its process exits. The error is not thrown to the caller.
       if (!this.#self.signal.aborted) this.#self.exit(this.#self.pid, reasonOf(error));
     }
-    if (effects.length >= EFFECTS_KEPT) {
+    if (effects.length >= EFFECTS_BEFORE_RESET) {
       effects.length = 0;
-      this.#carried = 0;
+      this.#appliedCount = 0;
     }
-    this.#isPumping = false;
+    this.#isApplying = false;
     if (this.runningCount > 0) this.#armTick();
   }
 
-  #carryOut(effect: ProposerEffect): void {
+  #applyEffect(effect: ProposerEffect): void {
     switch (effect.kind) {
       case 'send':
         return this.#send(effect.to, effect.message);
@@ -274,7 +274,7 @@ export class ProposerEngine implements LocalProposer {
         return this.#hint(effect.message);
       case 'answer':
         this.#admission.leave(effect.operation, effect.outcome, this.#nowMs);
-        if (effect.outcome.kind === 'ok') this.#patience.onDone(effect.operation, this.#nowMs);
+        if (effect.outcome.kind === 'ok') this.#attemptTimeout.onDone(effect.operation, this.#nowMs);
         this.#overtaken.delete(effect.operation.key);
         this.#settle(effect.operation, effect.outcome);
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation);
@@ -282,7 +282,7 @@ export class ProposerEngine implements LocalProposer {
       case 'backOff':
         return this.#backOff(effect.operation, effect.leastMs, effect.mostMs);
       case 'garbage':
-        return this.#shared.acceptor?.upkeep.collectLater(effect.key);
+        return this.#shared.acceptor?.maintenance.collectLater(effect.key);
       case 'adopt':
         // The cluster service gets the configuration from the same node, and sends a new view.
         return;
@@ -297,7 +297,7 @@ export class ProposerEngine implements LocalProposer {
     if (lostMs === null) return void (operation.wakeAtMs = Infinity);
     if (!contends) for (const next of this.#contenders.dissolve(operation)) this.#resume(next);
     operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (Math.max(mostMs, lostMs) - leastMs);
-    this.#patience.onBackOff(operation, this.#nowMs);
+    this.#attemptTimeout.onBackOff(operation, this.#nowMs);
     this.#overtaken.add(operation);
     // The competing put may already be chosen.
     if (this.#overtaken.take(operation.key) !== null) wake(core, operation, this.#nowMs, this.#effects);
@@ -310,7 +310,7 @@ export class ProposerEngine implements LocalProposer {
   }
 
   #push(places: number, message: RegisterRequest): void {
-    if (this.#sendElsewhere !== null) this.#sendElsewhere(places, message);
+    if (this.#sendToBackend !== null) this.#sendToBackend(places, message);
     else this.batches?.add(places, message);
   }
 
@@ -319,7 +319,7 @@ export class ProposerEngine implements LocalProposer {
     const reply: RegisterReply | null =
       acceptor === null
         ? { kind: 'inactive', from: this.#ownPlace, epoch: message.epoch, ballot: message.ballot, clock: 0 }
-        : acceptor.local(message);
+        : acceptor.handleLocal(message);
     if (reply !== null) stepReply(this.core, reply, this.#nowMs, this.#effects);
   }
 
@@ -327,20 +327,20 @@ export class ProposerEngine implements LocalProposer {
    * Sends a hint to all connected members. Nothing waits for a hint, so it joins the next batch or leaves at the next
    * tick.
    */
-  #hint(message: Chosen | Forget): void {
-    if (message.kind === 'purge') return this.#forgetting.add(message);
-    this.#tellAll(message);
+  #hint(message: Chosen | Purge): void {
+    if (message.kind === 'purge') return this.#purgeDelay.add(message);
+    this.#broadcast(message);
     this.#armTick();
   }
 
-  #tellAll(message: RegisterRequest): void {
+  #broadcast(message: RegisterRequest): void {
     this.#push(this.core.connected, message);
-    if (this.#ownPlace >= 0) this.#shared.acceptor?.local(message);
+    if (this.#ownPlace >= 0) this.#shared.acceptor?.handleLocal(message);
   }
 
-  #forget(messages: readonly Forget[]): void {
+  #sendPurges(messages: readonly Purge[]): void {
     if (this.#isClosed) return;
-    for (const message of messages) if (message.epoch === this.core.config?.epoch) this.#tellAll(message);
+    for (const message of messages) if (message.epoch === this.core.config?.epoch) this.#broadcast(message);
     this.#flush();
   }
 
@@ -364,7 +364,7 @@ export class ProposerEngine implements LocalProposer {
 
   readonly #flush = (): void => {
     this.#flushArmed = false;
-    if (!this.#isClosed) this.batches?.post();
+    if (!this.#isClosed) this.batches?.flush();
   };
 
   #armTick(afterMs: number = TICK_MS): void {
@@ -380,21 +380,22 @@ export class ProposerEngine implements LocalProposer {
     if (this.#isClosed) return;
     // A Map in V8's old generation drags every later entry there too, so it is replaced with a copy.
     if (this.core.running.size <= IN_FLIGHT_MAX) this.core.running = new Map(this.core.running);
-    hurryRefused(this.core, this.#look());
+    shortenRefusedAttempts(this.core, this.#readClock());
     stepTime(this.core, this.#nowMs, this.#effects);
-    if (this.#nowMs >= this.#lookAtMs) this.#cancelLate();
+    if (this.#nowMs >= this.#nextExpiryScanMs) this.#cancelExpired();
     this.#admission.onTick();
     this.#startWaiting();
-    if (this.#carried < this.#effects.length) this.#pump();
-    else if (this.runningCount > 0) this.#armTick(Math.max(TICK_MS, quietMs(this.core, this.#nowMs, QUIET_MS)));
+    if (this.#appliedCount < this.#effects.length) this.#applyEffects();
+    else if (this.runningCount > 0) this.#armTick(Math.max(TICK_MS, timeUntilDue(this.core, this.#nowMs, TICK_MS_MAX)));
     this.#flush();
   };
 
   /** Times out the queued operations whose deadline has passed. */
-  #cancelLate(): void {
+  #cancelExpired(): void {
     const waiting = this.#waiting();
-    const late = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);
-    for (const operation of late.slice(0, LATE_AT_ONCE)) this.cancel(operation);
-    if (late.length <= LATE_AT_ONCE) this.#lookAtMs = this.#nowMs + waiting.length * LOOK_MS_EACH;
+    const expired = waiting.filter(({ deadlineMs }) => this.#nowMs >= deadlineMs);
+    for (const operation of expired.slice(0, EXPIRED_PER_TICK)) this.cancel(operation);
+    if (expired.length <= EXPIRED_PER_TICK)
+      this.#nextExpiryScanMs = this.#nowMs + waiting.length * SCAN_PAUSE_MS_PER_OPERATION;
   }
 }

@@ -14,11 +14,11 @@ import {
 import { proposerName } from '../../common/bucket-names.ts';
 import { tryCall } from '../../common/processes.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
-import { takeOrDrop } from '../../common/cast.ts';
+import { handleOrDrop } from '../../common/cast.ts';
 import { union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
-import { Attachment } from '../attach.ts';
-import { unregisterLocalBucket, registerLocalBucket, takePart, type BucketContext } from '../context.ts';
+import { ViewSubscription } from '../attach.ts';
+import { unregisterLocalBucket, registerLocalBucket, registerComponent, type BucketContext } from '../context.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { readReplyTerm } from '../wire.ts';
 import { ClientService } from './client-service.ts';
@@ -52,21 +52,21 @@ export type ProposerCall =
   | Call<{ readonly kind: 'metrics' }, ProposerMetrics>;
 
 export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, BucketContext> {
-  protected override readonly asks: Shape = union({ ready: {}, view: {}, metrics: {} });
-  protected override readonly tells: Shape = isViewCast;
+  protected override readonly callShape: Shape = union({ ready: {}, view: {}, metrics: {} });
+  protected override readonly castShape: Shape = isViewCast;
   #engine!: ProposerEngine;
   #shared!: BucketContext;
   #clients!: ClientService;
-  #attachment!: Attachment;
+  #viewSubscription!: ViewSubscription;
 
   protected override async begin(shared: BucketContext): Promise<InitResult<null>> {
     const { self } = this;
     this.#shared = shared;
     this.#engine = new ProposerEngine(shared, self);
-    this.#attachment = new Attachment(self, shared, (view) => this.#engine.onView(view));
-    await this.#attachment.attach();
+    this.#viewSubscription = new ViewSubscription(self, shared, (view) => this.#engine.onView(view));
+    await this.#viewSubscription.attach();
     this.#clients = new ClientService(this.#engine, self, shared.env);
-    takePart(shared, 'proposer', this.#engine, self.signal);
+    registerComponent(shared, 'proposer', this.#engine, self.signal);
     const { scheduler } = innerOf(self);
     registerLocalBucket(scheduler, shared);
     self.signal.addEventListener('abort', () => {
@@ -98,16 +98,17 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
   }
 
   protected override onCast(message: ViewCast): CastResult<null> {
-    this.#attachment.onView(message.view);
+    this.#viewSubscription.onView(message.view);
     return Next.noreply(null);
   }
 
   override handleInfo(message: unknown): CastResult<null> {
-    if (!this.#attachment.onMessage(message)) takeOrDrop(this.self, this.#shared.bucket, () => this.#take(message));
+    if (!this.#viewSubscription.onMessage(message))
+      handleOrDrop(this.self, this.#shared.bucket, () => this.#handleMessage(message));
     return Next.noreply(null);
   }
 
-  #take(message: unknown): void {
+  #handleMessage(message: unknown): void {
     if (isRunTerm(message)) return this.#clients.onRun(message[1], message[2]);
     if (isCancelTerm(message)) return this.#clients.onCancel(message[1], message[2]);
     const batch = readReplyTerm(message);
@@ -126,7 +127,7 @@ export class ProposerServer extends StoreServer<null, ProposerCall, ViewCast, Bu
 }
 
 /** Asks the proposer on this node whether its bucket is ready. Resolves to null if the proposer does not answer. */
-export function askReadiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
+export function queryReadiness(at: Scheduler, bucket: string): Promise<Readiness | null> {
   const proposer = nameAtom(proposerName(bucket));
   return tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'ready' }, { self }));
 }

@@ -5,13 +5,13 @@
  * durable. If a write fails, the process exits, and the callers resend their calls to the next activation.
  */
 import { Exit, isPid, tuple, type Pid } from '../../../runtime/index.ts';
-import { Fifo, innerOf, messageOf, type Resident } from '../../../runtime/internal.ts';
+import { Fifo, innerOf, messageOf, type LocalProcess } from '../../../runtime/internal.ts';
 import { asStoreError, type StoreError } from '../../errors.ts';
 import { coordinationError } from '../error-messages.ts';
 import type { LockHold } from '../locks/hold.ts';
 import { log } from '../log-messages.ts';
 import { toSentError } from '../service/messages.ts';
-import { ActivationFace } from './inspection.ts';
+import { ActivationInfo } from './inspection.ts';
 import { ActorInstance, type Invocation } from './instance.ts';
 import { failed, hasReturned, labelOf, PID, returned, valueOf, WAKE } from './messages.ts';
 import type { ActorAnswer, ActorCall, Outcome } from './messages.ts';
@@ -20,7 +20,7 @@ import { Ownership, type Owner } from './ownership.ts';
 import type { ActorRecord, ActorTimer } from './record.ts';
 
 export interface ActivationHost extends Owner {
-  readonly process: Resident;
+  readonly process: LocalProcess;
   readonly definition: Definition;
   readonly hold: LockHold;
   reply(call: ActorCall, answer: ActorAnswer): void;
@@ -47,7 +47,7 @@ export class Activation {
   isReleasing = false;
   readonly #host: ActivationHost;
   readonly #key: string;
-  readonly #self: Resident;
+  readonly #self: LocalProcess;
   readonly #ownership: Ownership;
   readonly #queue = new Fifo<Job>();
   /** The calls that have started and have no reply yet, in order. */
@@ -67,7 +67,7 @@ export class Activation {
     this.#host = host;
     this.#key = key;
     this.#ownership = new Ownership(host, key);
-    this.#self = at.find(at.spawn(() => this.#run(), { link: true }, process)) as Resident;
+    this.#self = at.find(at.spawn(() => this.#run(), { link: true }, process)) as LocalProcess;
     this.#self.onEnd = () => this.#onEnd();
   }
 
@@ -119,7 +119,7 @@ export class Activation {
     const { definition } = this.#host;
     this.#record = claimed;
     this.#instance = new ActorInstance(self, definition, this.#key, claimed);
-    innerOf(self).becomeServer(new ActivationFace(this.#host, this.#instance));
+    innerOf(self).becomeServer(new ActivationInfo(this.#host, this.#instance));
     while (self.alive) {
       const job = this.#nextJob();
       if (job !== undefined) {

@@ -10,14 +10,14 @@
 import type { Pid } from '../../../runtime/index.ts';
 import {
   currentSelf,
-  presentEnv,
+  currentEnv,
   refuseNextTurn,
   runningScheduler,
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { nameInKey } from '../../backends/registers.ts';
-import { accepted, decodeValue, encodeValue } from '../../key.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
 import { within } from '../../common/waiting.ts';
 import { assertArgument, coordinationError } from '../error-messages.ts';
 import { callService, isServiceExpected, noServiceError } from '../service/client.ts';
@@ -155,7 +155,7 @@ function call(
   { timeoutMs = definition.timeoutMs, signal, idempotencyKey, firstSentAt }: ActorCallOptions,
 ): Promise<unknown> {
   try {
-    const at = presentScheduler();
+    const at = currentScheduler();
     if (!isServiceExpected(at)) throw noServiceError(at);
     // When the actor forgets this key, it refuses all keys that were first sent before it.
     const isPast = firstSentAt === undefined || firstSentAt <= at.env.systemTime() + CALL_MS_MAX;
@@ -165,14 +165,14 @@ function call(
     const request = {
       key,
       method,
-      args: encoded.ok ? encoded.value : accepted<never>(labelOf(definition.type, key, method), encoded),
+      args: encoded.ok ? encoded.value : unwrapChecked<never>(labelOf(definition.type, key, method), encoded),
       ...(path && { path }),
       ...(idempotencyKey !== undefined && { idempotencyKey }),
       ...(firstSentAt !== undefined && { firstSentAt }),
     };
     return registrationOf(at, definition).caller.call(request, timeoutMs, signal);
   } catch (error) {
-    return refuseNextTurn(presentEnv(), error);
+    return refuseNextTurn(currentEnv(), error);
   }
 }
 
@@ -184,7 +184,7 @@ async function* watch(
   const { type } = definition;
   assertKey(`${type}.watch`, key);
   assertValidOptions(`${type}.watch`, options, SIGNAL_ONLY);
-  for await (const state of watchState(presentScheduler(), actorKey(type, key), options.signal))
+  for await (const state of watchState(currentScheduler(), actorKey(type, key), options.signal))
     yield state === null ? initialState(definition, key) : decodeValue(state);
 }
 
@@ -199,7 +199,7 @@ function initialState({ type, Class }: Definition, key: string): unknown {
 
 async function listKeys(type: string, options: Pick<ActorCallOptions, 'signal'>): Promise<string[]> {
   assertValidOptions(`${type}.keys`, options, SIGNAL_ONLY);
-  const at = presentScheduler();
+  const at = currentScheduler();
   const listing = callService(at, { kind: 'list', prefix: actorPrefix(type) }, Infinity);
   const found = (await within(listing, at.env, Infinity, options.signal)) ?? [];
   return found.flatMap(({ key, value }) => (exists(value as StoredActor) ? [nameInKey(key) as string] : [])).sort();

@@ -3,7 +3,7 @@
  * redirect, after the loss of a connection, and when the host is no longer a member.
  */
 import { isDown, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, isOnOtherMachine, Line, onAbort, type Scheduler, type Timer } from '../../../runtime/internal.ts';
+import { innerOf, isOnOtherMachine, FifoSet, onAbort, type Scheduler, type Timer } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
 import { markInternal } from '../../common/processes.ts';
 import { coordinationError } from '../error-messages.ts';
@@ -45,7 +45,7 @@ export class Caller {
   readonly #session: string;
   readonly #calls = new Map<number, PendingCall>();
   /** The same calls by actor, in the order of their numbers. */
-  readonly #byKey = new Map<string, Line<PendingCall>>();
+  readonly #byKey = new Map<string, FifoSet<PendingCall>>();
   /** The owners of actors that are not where `Members.place` expects them. */
   readonly #routes = new Map<string, Pid>();
   #lastNumber = 0;
@@ -200,7 +200,7 @@ export class Caller {
   #add(call: PendingCall): void {
     const { key } = call.request;
     this.#calls.set((call.number = ++this.#lastNumber), call);
-    this.#byKey.set(key, (this.#byKey.get(key) ?? new Line<PendingCall>()).add(call));
+    this.#byKey.set(key, (this.#byKey.get(key) ?? new FifoSet<PendingCall>()).add(call));
   }
 
   #remove(call: PendingCall): void {

@@ -3,7 +3,7 @@
  * type's shared lock. No activation outlives that hold, so other hosts may claim its actors as soon as it has left.
  */
 import { Exit, isExit, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, onAbort, type Resident, type Scheduler } from '../../../runtime/internal.ts';
+import { innerOf, onAbort, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { asStoreError } from '../../errors.ts';
 import { markInternal, sleepInProcess } from '../../common/processes.ts';
 import { acquire } from '../locks/acquire.ts';
@@ -13,7 +13,7 @@ import { ignoreStoreError } from '../retry.ts';
 import { SHARED } from '../service/queue.ts';
 import { Activation, type ActivationHost } from './activation.ts';
 import type { Caller } from './caller.ts';
-import { answerAsSupervisor, hostFace } from './inspection.ts';
+import { answerAsSupervisor, hostInfo } from './inspection.ts';
 import type { Members } from './members.ts';
 import { isActorCall, WAKE, type ActorAnswer, type ActorCall, type ActorReply } from './messages.ts';
 import type { Definition } from './options.ts';
@@ -50,7 +50,7 @@ class Host implements ActivationHost {
   readonly at: Scheduler;
   readonly type: string;
   readonly pid: Pid;
-  readonly process: Resident;
+  readonly process: LocalProcess;
   readonly members: Members;
   readonly wakeups: Wakeups;
   hold!: LockHold;
@@ -68,7 +68,7 @@ class Host implements ActivationHost {
     const at = (this.at = innerOf(self).scheduler);
     this.type = type;
     this.pid = self.pid;
-    this.process = at.find(self.pid) as Resident;
+    this.process = at.find(self.pid) as LocalProcess;
     this.members = caller.members;
     this.#local = local;
     this.#group = hostsAt.get(at) ?? new Set();
@@ -97,7 +97,7 @@ class Host implements ActivationHost {
     const hold = await this.#join().catch((error: unknown) => (asStoreError(error), null));
     if (hold === null || !self.alive) return;
     this.hold = hold;
-    innerOf(self).becomeServer(hostFace(self, this.type, this.#activations));
+    innerOf(self).becomeServer(hostInfo(self, this.type, this.#activations));
     this.members.listeners.add(this.#onMembersChanged);
     this.members.read().catch(ignoreStoreError);
     void this.wakeups.keepListing();

@@ -1,6 +1,6 @@
 /** Makes a host look like a supervisor and an activation like its server, for `processInfo` and the dashboard. */
 import { tuple, type Pid, type Self } from '../../../runtime/index.ts';
-import { describeValue, GEN_CALL, nameAtom, type ServerFace } from '../../../runtime/internal.ts';
+import { describeValue, GEN_CALL, nameAtom, type ServerInfo } from '../../../runtime/internal.ts';
 import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
 import { COUNT_CHILDREN, WHICH_CHILDREN } from '../../../supervisors/supervisor/supervisor-process.ts';
 import type { ActorInstance } from './instance.ts';
@@ -10,7 +10,7 @@ import type { Definition } from './options.ts';
 type Activations = ReadonlyMap<string, { readonly pid: Pid }>;
 
 /** Describes an activation as a server. Every activation has one, so it stores two references and computes the rest. */
-export class ActivationFace implements ServerFace {
+export class ActivationInfo implements ServerInfo {
   readonly #host: { readonly pid: Pid; readonly definition: Definition };
   readonly #instance: ActorInstance;
 
@@ -44,7 +44,7 @@ export class ActivationFace implements ServerFace {
   }
 }
 
-export function hostFace(self: Self, type: string, activations: Activations): ServerFace {
+export function hostInfo(self: Self, type: string, activations: Activations): ServerInfo {
   return {
     kind: 'supervisor',
     name: `actors(${describeValue(type)})`,

@@ -1,9 +1,9 @@
 /** The object of the application's class in one activation. It runs each method as a transaction on the record. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { createHash } from 'node:crypto';
-import { innerOf, isPlain, isSendable, isThenable, type Resident } from '../../../runtime/internal.ts';
+import { innerOf, isPlain, isSendable, isThenable, type LocalProcess } from '../../../runtime/internal.ts';
 import { asStoreError } from '../../errors.ts';
-import { accepted, decodeValue, encodeValue } from '../../key.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
 import { assertArgument, coordinationError } from '../error-messages.ts';
 import { construct, type Actor, type ActorContext } from './actor.ts';
 import { failed, hasReturned, labelOf, returned, threw, type Outcome, type PathStep } from './messages.ts';
@@ -37,7 +37,7 @@ const STATE_BYTES_MAX = 256 * 1024;
 const TIMER_BYTES = 128;
 /** Calls that are not awaited can form a chain of any length. */
 const PATH_MAX = 32;
-const NO_ARGUMENTS = accepted('actors', encodeValue([]));
+const NO_ARGUMENTS = unwrapChecked('actors', encodeValue([]));
 
 const running = new AsyncLocalStorage<Transaction>();
 
@@ -51,7 +51,7 @@ export class ActorInstance implements ActorContext {
   readonly key: string;
   /** Counts the transactions that changed the record. */
   commits = 0;
-  readonly #self: Resident;
+  readonly #self: LocalProcess;
   readonly #definition: Definition;
   readonly #record: ActorRecord;
   /** Null before the first call, and after `destroy`. */
@@ -60,7 +60,7 @@ export class ActorInstance implements ActorContext {
   #state = '';
   #transaction: Transaction | null = null;
 
-  constructor(self: Resident, definition: Definition, key: string, record: ActorRecord) {
+  constructor(self: LocalProcess, definition: Definition, key: string, record: ActorRecord) {
     this.key = key;
     this.#self = self;
     this.#definition = definition;
@@ -109,7 +109,7 @@ export class ActorInstance implements ActorContext {
     assertArgument('after', 'method', this.#definition.methods.has(method), 'the name of a method of the actor');
     // The time is part of the call id, so it must differ from that of a timer which is setting itself again.
     const dueMs = Math.ceil(innerOf(this.#self).scheduler.env.systemTime() + Math.max(1, delayMs));
-    const encoded = accepted('after', encodeValue(args, 'args'));
+    const encoded = unwrapChecked('after', encodeValue(args, 'args'));
     this.cancelTimer(name);
     transaction.timers = [
       ...transaction.timers,
@@ -202,7 +202,7 @@ function encodeState(actor: string, state: unknown, timers: readonly ActorTimer[
   const timerBytes = timers.reduce((sum, { name, args }) => sum + 2 * name.length + args.length + TIMER_BYTES, 0);
   const encoded = encodeValue(state, 'state');
   const isTooLarge = encoded.ok ? encoded.value.length + timerBytes > STATE_BYTES_MAX : isSendable(state);
-  if (!isTooLarge) return accepted(actor, encoded);
+  if (!isTooLarge) return unwrapChecked(actor, encoded);
   const path = timerBytes > bytesOf(state) ? 'timers' : largestPath('state', state);
   throw coordinationError('actor_state_too_large', 'not-applied', { actor, path, limit: STATE_BYTES_MAX });
 }

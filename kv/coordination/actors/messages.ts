@@ -2,7 +2,7 @@
 import { isPid, type Pid } from '../../../runtime/index.ts';
 import { messageOf, stringOf } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
-import { accepted, decodeValue, encodeValue } from '../../key.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
 import { fromSentError, toSentError, type SentError } from '../service/messages.ts';
 
 /** What the application, or a host with a due timer, asks of an actor. */
@@ -74,7 +74,7 @@ const SUMMARY_LENGTH_MAX = 1000;
 
 /** @throws `invalid_value` */
 export function returned(label: string, value: unknown): Outcome {
-  return RETURNED + accepted(label, encodeValue(value, 'result'));
+  return RETURNED + unwrapChecked(label, encodeValue(value, 'result'));
 }
 
 /** An error that cannot be stored keeps its name and the start of its message. */
@@ -83,12 +83,12 @@ export function threw(error: unknown): Outcome {
   if (encoded.ok) return THREW + encoded.value;
   const summary = new Error(messageOf(error).slice(0, SUMMARY_LENGTH_MAX));
   if (error instanceof Error) summary.name = stringOf(error.name).slice(0, SUMMARY_LENGTH_MAX);
-  return THREW + accepted('call', encodeValue(summary));
+  return THREW + unwrapChecked('call', encodeValue(summary));
 }
 
 /** A failure outside the method. It reaches the caller as a `StoreError`. */
 export function failed(error: StoreError): Outcome {
-  return FAILED + accepted('call', encodeValue(toSentError(error)));
+  return FAILED + unwrapChecked('call', encodeValue(toSentError(error)));
 }
 
 export function hasReturned(outcome: Outcome): boolean {

@@ -9,7 +9,7 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../../common/options.ts';
-import { isText } from '../../common/shape.ts';
+import { isString } from '../../common/shape.ts';
 import { assertArgument } from '../error-messages.ts';
 import { Actor, methodsOf, type ActorClass } from './actor.ts';
 
@@ -69,7 +69,7 @@ const TYPE_RULES: OptionRules = {
 const CALL_RULES: OptionRules = {
   timeoutMs: TIMEOUT,
   signal: SIGNAL,
-  idempotencyKey: [(value) => isText(value) && value !== '', 'a string that is not empty'],
+  idempotencyKey: [(value) => isString(value) && value !== '', 'a string that is not empty'],
   firstSentAt: [Number.isFinite, 'a time in milliseconds since 1970'],
 };
 

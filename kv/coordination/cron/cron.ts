@@ -3,7 +3,7 @@ import { abortWith, onAbort, runningScheduler, type Scheduler } from '../../../r
 import { stateOfHolder } from '../../../supervisors/start/start.ts';
 import { KEEP, prefixOf } from '../../backends/registers.ts';
 import { aborted, StoreError } from '../../errors.ts';
-import { presentScheduler, refuseNoNode } from '../../common/scheduler.ts';
+import { currentScheduler, refuseNoNode } from '../../common/scheduler.ts';
 import { assertArgument, coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
@@ -45,7 +45,7 @@ const UNCLAIMED_POLLS = 3;
 function start(name: string, when: string | number | Date, job: Job, options: ScheduleOptions = {}): Scheduled {
   assertName('cron', name);
   assertArgument('cron', 'job', typeof job === 'function', 'a function, as in cron(name, when, job)');
-  const at = presentScheduler();
+  const at = currentScheduler();
   const plan = readPlan(when, options, at.env.systemTime());
   if (!isServiceExpected(at)) throw noServiceError(at);
   const started = instances.get(at) ?? new Map<string, Started>();

@@ -176,7 +176,7 @@ export class Instance {
   #observe(record: ScheduleRecord): void {
     const self = this.#self;
     if (self.signal.aborted) return;
-    this.#logSurprises(record);
+    this.#logDiscrepancies(record);
     this.#previous = record;
     const localClaims = new Map(Array.from(this.#local.values(), ({ run, abort }) => [run.claim, abort]));
     for (const run of record.running) {
@@ -206,7 +206,7 @@ export class Instance {
     });
   }
 
-  #logSurprises({ name, plan, decidedMs }: ScheduleRecord): void {
+  #logDiscrepancies({ name, plan, decidedMs }: ScheduleRecord): void {
     const own = this.#spec.plan;
     const options = (Object.keys(own) as (keyof Plan)[]).filter((option) => plan[option] !== own[option]);
     if (options.length > 0 && !equalTerms(plan, this.#previous?.plan)) {

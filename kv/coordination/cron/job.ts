@@ -7,7 +7,7 @@ import { coordinationError } from '../error-messages.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-lock.ts';
 import { ignoreStoreError } from '../retry.ts';
-import { begin, decide, end, giveBack, GRACE_MS, runOf, type Outcome, type Run } from './record.ts';
+import { begin, decide, end, requeue, GRACE_MS, runOf, type Outcome, type Run } from './record.ts';
 import { ScheduleRegister, type Step } from './register.ts';
 
 /** The argument of a job. */
@@ -60,7 +60,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, contr
   const register = new ScheduleRegister(at, name, self.signal);
   const failures: unknown[] = [];
   /** The change that records what has happened so far. It is also written if the lock is lost. */
-  let finish: Step = (record, nowMs) => giveBack(record, run, nowMs);
+  let finish: Step = (record, nowMs) => requeue(record, run, nowMs);
   const setOutcome = (outcome: Outcome, error: string | null = null): void => {
     finish = (record, nowMs) => end(record, run, outcome, error, nowMs);
   };
@@ -103,7 +103,7 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, contr
   });
   // A job that was abandoned inside `receive` would never release its own locks.
   const process = at.find(self.pid);
-  if (process?.waiting === true) process.isCutShort = true;
+  if (process?.waiting === true) process.isInterrupted = true;
   if (failures.length > 0) throw failures[0];
 }
 
@@ -134,7 +134,7 @@ export async function declareDead(self: Self, name: string, run: Run, failure: s
   const register = new ScheduleRegister(innerOf(self).scheduler, name, self.signal);
   const remove: Step = (record, nowMs) =>
     runOf(record, run)?.isPending === true
-      ? giveBack(record, run, nowMs)
+      ? requeue(record, run, nowMs)
       : end(record, run, failure === null ? 'died' : 'failed', failure, nowMs);
   try {
     await runWithLocks('cron', 'cron', [run.lock], {}, () => register.update(remove));

@@ -215,7 +215,7 @@ export function end(
 }
 
 /** Makes a tick due again if its job was not called, unless a later tick has replaced it. */
-export function giveBack(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
+export function requeue(record: ScheduleRecord, claim: Claim, nowMs: number): ScheduleRecord {
   const run = runOf(record, claim);
   if (run === undefined) return record;
   if (run.isReplaced) return end(record, claim, 'replaced', null, nowMs);

@@ -2,7 +2,7 @@
 import { isPid } from '../../../runtime/index.ts';
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../../backends/registers.ts';
-import { isCount, isFlag, isText, listOf, object, orNull, type Shape } from '../../common/shape.ts';
+import { isCount, isBoolean, isString, listOf, object, orNull, type Shape } from '../../common/shape.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { registersAt } from '../service/remote-registers.ts';
@@ -127,8 +127,8 @@ const isInstant: Shape = (value) => typeof value === 'number' && Math.abs(value)
 const oneOf = (choices: readonly unknown[]): Shape => choices.includes.bind(choices);
 
 const hasPlanFields = object({
-  when: (value) => isText(value) || isInterval(value),
-  timeZone: isText,
+  when: (value) => isString(value) || isInterval(value),
+  timeZone: isString,
   missed: oneOf(CHOICES.missed),
   overlap: oneOf(CHOICES.overlap),
   onDeath: oneOf(CHOICES.onDeath),
@@ -136,17 +136,17 @@ const hasPlanFields = object({
   timeoutMs: orNull(isDelay),
 });
 
-const TICK = { id: isText, plannedMs: isInstant, attempt: isCount };
-const RUN = { runner: isPid, claim: isCount, lock: isText, isPending: isFlag, isReplaced: isFlag };
-const PAST = { outcome: oneOf(OUTCOMES), node: orNull(isText), endedMs: isInstant, error: orNull(isText) };
+const TICK = { id: isString, plannedMs: isInstant, attempt: isCount };
+const RUN = { runner: isPid, claim: isCount, lock: isString, isPending: isBoolean, isReplaced: isBoolean };
+const PAST = { outcome: oneOf(OUTCOMES), node: orNull(isString), endedMs: isInstant, error: orNull(isString) };
 
 const isRecord = object({
-  name: isText,
+  name: isString,
   plan: (plan) => hasPlanFields(plan) && findSyntaxError(plan as Plan) === null,
   sinceMs: isInstant,
   delayMs: isDelay,
   decidedMs: isInstant,
-  isPaused: isFlag,
+  isPaused: isBoolean,
   due: listOf(object(TICK)),
   running: listOf(object({ ...TICK, ...RUN, startedMs: isInstant, warnAtMs: orNull(isInstant) }), RUNNING_MAX),
   past: listOf(object({ ...TICK, ...PAST, startedMs: orNull(isInstant) })),

@@ -1,6 +1,6 @@
 /** Requests a lock from the node's lock server, and waits for it until a timeout or an abort. */
 import type { Env, Self } from '../../../runtime/index.ts';
-import { describeValue, follower, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
+import { describeValue, traceHooks, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { noQuorum, type OutcomeOfFailure, type StoreError } from '../../errors.ts';
 import { coordinationError } from '../error-messages.ts';
 import { clientAt, type ClientEvent } from '../service/client.ts';
@@ -43,7 +43,7 @@ export function acquire(at: Scheduler, acquisition: Acquisition, limits: WaitLim
   const request = (): Promise<LockHold | null> => requestLock(at, acquisition, limits);
   const step = { kind: 'store', of: LOCK_BUCKET, what: 'lock', key: () => acquisition.name } as const;
   // A rejection waits for the next event loop turn, so that a retry loop does not block the event loop.
-  return (follower === null ? request() : follower.follow(step, request)).catch((error: unknown) =>
+  return (traceHooks === null ? request() : traceHooks.trace(step, request)).catch((error: unknown) =>
     refuseNextTurn(at.env, error),
   );
 }
@@ -97,16 +97,16 @@ export function limitWait(
   env: Env,
   acquisition: Acquisition,
   limits: WaitLimits,
-  giveUp: (error: StoreError) => void,
+  onExpired: (error: StoreError) => void,
 ): () => void {
   const { signal, timeoutMs = Infinity } = limits;
   const outcome = outcomeOf(acquisition.mode);
   let isWaiting = true;
   // A grant that arrived while this thread was blocked is read first.
   const onTimeout = (): void =>
-    env.yieldTurn(() => isWaiting && giveUp(waitError('lock_wait_timeout', acquisition, outcome)));
+    env.yieldTurn(() => isWaiting && onExpired(waitError('lock_wait_timeout', acquisition, outcome)));
   const timer = timeoutMs === Infinity ? null : env.setTimer(timeoutMs, onTimeout);
-  const unlisten = onAbort(signal, () => giveUp(waitError('lock_wait_aborted', acquisition, outcome, signal)));
+  const unlisten = onAbort(signal, () => onExpired(waitError('lock_wait_aborted', acquisition, outcome, signal)));
   return () => {
     isWaiting = false;
     timer?.cancel();

@@ -2,8 +2,8 @@
 import type { Pid } from '../../../runtime/index.ts';
 import { runningScheduler } from '../../../runtime/internal.ts';
 import { nameInKey } from '../../backends/registers.ts';
-import { accepted } from '../../key.ts';
-import { presentScheduler, refuseNoNode } from '../../common/scheduler.ts';
+import { unwrapChecked } from '../../key.ts';
+import { currentScheduler, refuseNoNode } from '../../common/scheduler.ts';
 import { createPrefix, selectsOf } from '../../common/selector.ts';
 import { pause, within } from '../../common/waiting.ts';
 import { coordinationError } from '../error-messages.ts';
@@ -66,7 +66,8 @@ export async function listLocks(kind: LockKind, options: LockQueryOptions = {}):
   const operation = 'Paxtor.query';
   assertValidOptions(operation, options, QUERY_RULES);
   const { prefix, signal, timeoutMs = Infinity } = options;
-  const selects = prefix === undefined ? null : selectsOf(accepted(operation, createPrefix(prefix, 'options.prefix')));
+  const selects =
+    prefix === undefined ? null : selectsOf(unwrapChecked(operation, createPrefix(prefix, 'options.prefix')));
   const at = runningScheduler() ?? (await refuseNoNode());
   const keyPrefix = lockPrefix(kind);
   const queues = await within(
@@ -90,8 +91,8 @@ function statusOf({ pid, token, sinceMs, permits, leaseMs }: LiveEntry): LockReq
 }
 
 /** Steals a lock and keeps it for `keepMs`, so that a holder that is partitioned has stopped before the next begins. */
-export async function takeAway(kind: LockKind, name: unknown, keepMs: number, onTaken: () => void): Promise<void> {
-  const { env } = presentScheduler();
+export async function forceRelease(kind: LockKind, name: unknown, keepMs: number, onTaken: () => void): Promise<void> {
+  const { env } = currentScheduler();
   await runWithLocks('release', kind, [name], { steal: true }, (holds) => {
     onTaken();
     return pause(env, keepMs, holds?.[0]?.signal);

@@ -12,7 +12,7 @@ import {
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
 import { aborted, StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
-import { accepted, invalid } from '../../key.ts';
+import { unwrapChecked, invalid } from '../../key.ts';
 import { STOPPING } from '../../common/cast.ts';
 import { refuseNoNode } from '../../common/scheduler.ts';
 import { within } from '../../common/waiting.ts';
@@ -87,7 +87,7 @@ export function withLocks<T>(
   fn: LockedFunction<T, readonly Hold[]>,
 ): Promise<T>;
 export async function withLocks<T>(keys: readonly unknown[], second: unknown, third?: unknown): Promise<T> {
-  if (!Array.isArray(keys)) accepted('withLocks', invalid('keys', 'the first argument must be an array of keys'));
+  if (!Array.isArray(keys)) unwrapChecked('withLocks', invalid('keys', 'the first argument must be an array of keys'));
   const [options, fn] = readArguments<T>('withLocks', second, third);
   return runWithLocks('withLocks', 'lock', keys, options, fn);
 }
@@ -98,7 +98,8 @@ function readArguments<T>(
   third: unknown,
 ): [WithLockOptions, LockedFunction<T, unknown>] {
   const [options, fn] = typeof second === 'function' && third === undefined ? [{}, second] : [second, third];
-  if (typeof fn !== 'function') accepted(operation, invalid('fn', 'the last argument must be the function to run'));
+  if (typeof fn !== 'function')
+    unwrapChecked(operation, invalid('fn', 'the last argument must be the function to run'));
   return [options as WithLockOptions, fn as LockedFunction<T, unknown>];
 }
 
@@ -154,7 +155,7 @@ class LockScope {
     const caller = currentSelf();
     const process = caller && at.find(caller.pid);
     // A process that returns may leave work running. If it is killed, that work may never get its replies.
-    const onExit = (): void => at.env.defer(() => process?.isCutShort === true && this.#onCallerKilled());
+    const onExit = (): void => at.env.defer(() => process?.isInterrupted === true && this.#onCallerKilled());
     this.#waiting = lockCount > 1 || process !== undefined ? new AbortController() : null;
     this.#signal = this.#waiting?.signal ?? signal;
     this.#cleanups =

@@ -6,7 +6,7 @@ import { noQuorum, type StoreError } from '../../errors.ts';
 import { proposerName, standInName } from '../../common/bucket-names.ts';
 import { castTerm, STOPPING } from '../../common/cast.ts';
 import { markInternal, sleepInProcess } from '../../common/processes.ts';
-import { isText, object } from '../../common/shape.ts';
+import { isString, object } from '../../common/shape.ts';
 import { coordinationError } from '../error-messages.ts';
 import {
   fromSentError,
@@ -143,7 +143,7 @@ export class ServiceClient {
   }
 }
 
-const hasKind = object({ kind: isText });
+const hasKind = object({ kind: isString });
 
 /** A call is a channel that closes with its first event, so it needs no process or monitor of its own. */
 export function callService<C extends ServiceCall>(

@@ -4,7 +4,7 @@
  * outcome is known.
  */
 import type { Env, Pid, TimerHandle } from '../../../runtime/index.ts';
-import { describeValue, equalTerms, Fifo, Line, onAbort } from '../../../runtime/internal.ts';
+import { describeValue, equalTerms, Fifo, FifoSet, onAbort } from '../../../runtime/internal.ts';
 import {
   nameInKey,
   type HintListener,
@@ -52,7 +52,7 @@ class LocalQueue {
   readonly key: RegisterKey;
   readonly requests: Set<TrackedRequest> = new Set();
   /** Requests that wait on this node because it has `QUEUED_MAX` waiters in the register. */
-  overflow: Line<TrackedRequest> | null = null;
+  overflow: FifoSet<TrackedRequest> | null = null;
   watchers: Set<Watcher> | null = null;
   entries: readonly QueueEntry[] = [];
   /** The version of `entries`; 0 if the register did not exist. */
@@ -137,7 +137,7 @@ export class LockTable {
     };
     const queue = this.#queueOf(spec.key);
     const isCrowded = queue.requests.size >= QUEUED_MAX || (queue.overflow?.size ?? 0) > 0;
-    (isCrowded && spec.mode === 'wait' ? (queue.overflow ??= new Line()) : queue.requests).add(request);
+    (isCrowded && spec.mode === 'wait' ? (queue.overflow ??= new FifoSet()) : queue.requests).add(request);
     this.#requestCount += 1;
     this.#lease.request();
     this.#schedule(queue);
@@ -215,7 +215,7 @@ export class LockTable {
 
   onLeaseUnavailable(): void {
     this.#failures += 1;
-    for (const queue of this.#queues.values()) this.#refuseImpatient(queue);
+    for (const queue of this.#queues.values()) this.#refuseNonWaiting(queue);
   }
 
   onLeaseFailed(id: LeaseId): void {
@@ -245,7 +245,7 @@ export class LockTable {
   };
 
   /** Called when the queue needs no operation. It drops the queue or schedules its next poll. */
-  #rest(queue: LocalQueue): void {
+  #onIdle(queue: LocalQueue): void {
     const hasWaiters = [...queue.requests].some(({ state }) => state === 'waiting');
     queue.isScheduled = false;
     if (hasWaiters) this.#withWaiters.add(queue);
@@ -298,7 +298,7 @@ export class LockTable {
       if (queue === undefined) break;
       const operation = this.#nextOperation(queue);
       if (operation === null) {
-        this.#rest(queue);
+        this.#onIdle(queue);
         continue;
       }
       const onEnd = (): void => {
@@ -417,8 +417,9 @@ export class LockTable {
     const holder =
       entries.find(({ lease, token }) => token !== null && this.#leases.status(lease) !== 'expired') ?? null;
     for (const watcher of queue.watchers) {
-      const told = watcher.holder;
-      const isSame = told !== undefined && told?.token === holder?.token && equalTerms(told?.data, holder?.data);
+      const reported = watcher.holder;
+      const isSame =
+        reported !== undefined && reported?.token === holder?.token && equalTerms(reported?.data, holder?.data);
       if (!watcher.isReady || isSame) continue;
       watcher.holder = holder;
       watcher.notify({ kind: 'holder', holder, version });
@@ -437,7 +438,7 @@ export class LockTable {
     this.#failures += 1;
     queue.isUncertain ||= error.outcome === 'unknown';
     if (error.code === 'invalid_value') this.#refuseGrowth(queue);
-    else if (error.outcome === 'not-applied') this.#refuseImpatient(queue);
+    else if (error.outcome === 'not-applied') this.#refuseNonWaiting(queue);
     await pause(this.#env, RETRY_MS, this.#signal);
   }
 
@@ -451,7 +452,7 @@ export class LockTable {
   }
 
   /** A request that does not wait for the lock does not wait for a quorum either. */
-  #refuseImpatient(queue: LocalQueue): void {
+  #refuseNonWaiting(queue: LocalQueue): void {
     for (const request of queue.requests) {
       const { mode } = request.spec;
       if (request.state !== 'new' || mode === 'wait') continue;

@@ -3,7 +3,17 @@ import { isPid, type Atom, type Pid } from '../../../runtime/index.ts';
 import { nameAtom } from '../../../runtime/internal.ts';
 import type { BackendOptions, ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
 import { StoreError } from '../../errors.ts';
-import { isCount, isFlag, isText, isWait, object, optional, orNull, union, type Shape } from '../../common/shape.ts';
+import {
+  isCount,
+  isBoolean,
+  isString,
+  isDuration,
+  object,
+  optional,
+  orNull,
+  union,
+  type Shape,
+} from '../../common/shape.ts';
 import type { AcquireMode, LockKind, QueueEntry } from './queue.ts';
 
 /** The bucket of leases, locks, singletons and schedules. */
@@ -122,27 +132,27 @@ export function fromSentError({ code, outcome, message, details }: SentError): S
 }
 
 const CHANNEL = { client: isPid, id: isCount };
-const isOptions = object({ timeoutMs: optional(isWait) });
+const isOptions = object({ timeoutMs: optional(isDuration) });
 
 export const isServiceCast: Shape = union({
   acquire: {
     ...CHANNEL,
-    key: isText,
-    lockKind: isText,
+    key: isString,
+    lockKind: isString,
     owner: orNull(isPid),
     permits: isCount,
-    mode: isText,
-    isFenced: isFlag,
+    mode: isString,
+    isFenced: isBoolean,
   },
-  watchHolder: { ...CHANNEL, key: isText },
-  subscribe: { ...CHANNEL, prefix: isText },
+  watchHolder: { ...CHANNEL, key: isString },
+  subscribe: { ...CHANNEL, prefix: isString },
   setData: CHANNEL,
   close: CHANNEL,
-  read: { ...CHANNEL, key: isText, options: isOptions },
-  swap: { ...CHANNEL, key: isText, options: isOptions, expected: isCount },
-  list: { ...CHANNEL, prefix: isText },
-  queue: { ...CHANNEL, key: isText },
-  queues: { ...CHANNEL, prefix: isText },
+  read: { ...CHANNEL, key: isString, options: isOptions },
+  swap: { ...CHANNEL, key: isString, options: isOptions, expected: isCount },
+  list: { ...CHANNEL, prefix: isString },
+  queue: { ...CHANNEL, key: isString },
+  queues: { ...CHANNEL, prefix: isString },
   lease: CHANNEL,
   drain: CHANNEL,
 });

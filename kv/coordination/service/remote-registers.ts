@@ -10,7 +10,7 @@ import {
   type Registers,
   type Versioned,
 } from '../../backends/registers.ts';
-import { accepted, encodeValue } from '../../key.ts';
+import { unwrapChecked, encodeValue } from '../../key.ts';
 import { coordinationError } from '../error-messages.ts';
 import { callService, clientAt, OPERATION_MS } from './client.ts';
 
@@ -36,7 +36,7 @@ class RemoteRegisters implements Registers {
     for (let current = await this.read(key, options); ;) {
       const value = change(current);
       if (value === KEEP) return { current, isWritten: false };
-      accepted('change', encodeValue(value));
+      unwrapChecked('change', encodeValue(value));
       const timeoutMs = deadlineMs - env.now();
       if (timeoutMs <= 0)
         throw coordinationError('lock_service_timeout', 'not-applied', {

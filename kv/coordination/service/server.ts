@@ -12,7 +12,7 @@ import { Exit, isDown, isPid, type Pid, type TimerHandle } from '../../../runtim
 import {
   describeValue,
   innerOf,
-  nobodyOf,
+  placeholderPid,
   onAbort,
   reasonOf,
   tuple2,
@@ -87,8 +87,8 @@ export class LockServer
   extends StoreServer<null, never, ServiceCast, LockServerArgs>
   implements LeaseOwner, LeaseListener
 {
-  protected override readonly asks: Shape = () => false;
-  protected override readonly tells: Shape = isServiceCast;
+  protected override readonly callShape: Shape = () => false;
+  protected override readonly castShape: Shape = isServiceCast;
   readonly #clients = new Map<string, Client>();
   #at!: Scheduler;
   #registers!: Registers;
@@ -252,7 +252,7 @@ export class LockServer
     // Termination does not interrupt a native call, so a shutdown leaves these holds to end with the lease.
     if (this.#phase === 'closed') requests.clear();
     if (at.outside.isAlive(client)) at.outside.enforceKill(client, graceMs / 2);
-    at.exit(nobodyOf(at), client, Exit.kill);
+    at.exit(placeholderPid(at), client, Exit.kill);
     log(at, { code: 'lock_holder_killed', process: client.toString() });
   }
 

@@ -7,7 +7,7 @@ import {
   describeValue,
   GEN_CALL,
   innerOf,
-  isAnswerTo,
+  isReplyTo,
   isOnOtherMachine,
   nameAtom,
   onAbort,
@@ -213,7 +213,7 @@ class Locator {
     const self = this.#self;
     const request = sendRequestTo(self, runner, GEN_CALL, WHERE);
     const isOtherHolder = (message: unknown): boolean => isHolderEvent(message) && !runner.equals(message.holder?.pid);
-    const isRelevant = (message: unknown): boolean => isAnswerTo(request, message) || isOtherHolder(message);
+    const isRelevant = (message: unknown): boolean => isReplyTo(request, message) || isOtherHolder(message);
     const message = await self.receive(isRelevant, { timeoutMs: this.#remainingMs(), otherwise: null });
     self.demonitor(request, { flush: true });
     return isTuple(message) ? (message.length === 2 ? message[1] : null) : message;

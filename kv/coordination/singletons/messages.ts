@@ -4,7 +4,7 @@ import { nameAtom } from '../../../runtime/internal.ts';
 import { CallError, type ServerRef, type Shutdown } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { isFlag, isText, isWait, listOf, orNull, union, type Shape } from '../../common/shape.ts';
+import { isBoolean, isString, isDuration, listOf, orNull, union, type Shape } from '../../common/shape.ts';
 import { lockKey } from '../service/queue.ts';
 
 export const NAMES_SERVER: Atom = nameAtom('Paxtor.Names');
@@ -60,16 +60,16 @@ export type RunnerRole = 'onDemand' | 'successor' | 'standby';
 const isAnything: Shape = () => true;
 
 export const isNamesRequest: Shape = union({
-  offer: { module: isText, exported: isText },
+  offer: { module: isString, exported: isString },
   start: {
     key: isAnything,
-    module: isText,
-    exported: isText,
+    module: isString,
+    exported: isString,
     args: listOf(isAnything),
-    shutdown: (value) => isWait(value) || value === 'infinity' || value === 'brutalKill',
-    idleMs: orNull(isWait),
-    classId: orNull(isText),
-    isPinned: isFlag,
+    shutdown: (value) => isDuration(value) || value === 'infinity' || value === 'brutalKill',
+    idleMs: orNull(isDuration),
+    classId: orNull(isString),
+    isPinned: isBoolean,
     role: (value) => value === 'onDemand' || value === 'successor',
   },
 });

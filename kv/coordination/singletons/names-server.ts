@@ -22,8 +22,8 @@ import { findStart, startFromSent } from './spec.ts';
 type NamesCall = Call<OfferRequest, Offer | null> | Call<StartRequest, Pid | null>;
 
 export class NamesServer extends StoreServer<null, NamesCall, never, null> {
-  protected override readonly asks: Shape = isNamesRequest;
-  protected override readonly tells: Shape = () => false;
+  protected override readonly callShape: Shape = isNamesRequest;
+  protected override readonly castShape: Shape = () => false;
   /** The time of this node's first offer, by class. */
   readonly #firstOfferMs = new Map<string, number>();
 

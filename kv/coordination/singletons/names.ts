@@ -3,7 +3,7 @@ import type { Pid, Self } from '../../../runtime/index.ts';
 import {
   afterTurn,
   currentSelf,
-  definedOf,
+  withoutUndefined,
   describeValue,
   innerOf,
   messageOf,
@@ -13,7 +13,7 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import type {
-  BehaviourClass,
+  BehaviorClass,
   ChildSpec,
   DynamicSupervisor,
   DynamicSupervisorClass,
@@ -26,13 +26,13 @@ import type {
   ViaName,
 } from '../../../supervisors/index.ts';
 import type { ArgsOf } from '../../../supervisors/server/gen-server-types.ts';
-import { inTurn, sendAs } from '../../../supervisors/start/names.ts';
+import { sendInOrder, sendAs } from '../../../supervisors/start/names.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
 import { invalidOption } from '../../common/options.ts';
 import { KeyMap } from '../../key-map.ts';
-import { accepted, invalid } from '../../key.ts';
+import { unwrapChecked, invalid } from '../../key.ts';
 import { inCallerOrHelper } from '../../common/processes.ts';
-import { presentScheduler, refuseNoNode } from '../../common/scheduler.ts';
+import { currentScheduler, refuseNoNode } from '../../common/scheduler.ts';
 import type { Hold } from '../locks/hold.ts';
 import { log } from '../log-messages.ts';
 import { findSingleton, jobOf, lookUpSingleton, moveSingleton, type SingletonRef } from './find.ts';
@@ -46,7 +46,7 @@ import { standBy, standByForever } from './standby.ts';
 export type SingletonChildOptions = Partial<Pick<ChildSpec, 'id' | 'restart' | 'significant'>> &
   Pick<SingletonOptions, 'classId'>;
 
-type WithoutArguments<T extends BehaviourClass> =
+type WithoutArguments<T extends BehaviorClass> =
   undefined extends ArgsOf<InstanceType<T>> ? unknown : 'its init takes an argument: pass Class.childSpec(argument)';
 
 /** A supervisor class whose `init` takes no argument. */
@@ -74,16 +74,16 @@ class SingletonName implements NameRegistry {
   }
 
   whereis(): Pid | Promise<Pid> {
-    return findSingleton(presentScheduler(), this.ref);
+    return findSingleton(currentScheduler(), this.ref);
   }
 
   after(_name: unknown, exited: Pid): Pid | Promise<Pid> {
-    return findSingleton(presentScheduler(), this.ref, exited);
+    return findSingleton(currentScheduler(), this.ref, exited);
   }
 
   send(name: unknown, cast: unknown, self: Self): void {
-    const at = presentScheduler();
-    inTurn(self, { via: this, name }, cast, sendAs(self), (error) => {
+    const at = currentScheduler();
+    sendInOrder(self, { via: this, name }, cast, sendAs(self), (error) => {
       if (loggedErrors.has(Object(error) as object)) return;
       loggedErrors.add(Object(error) as object);
       log(at, { code: 'singleton_cast_lost', key: describeValue(name), detail: messageOf(error) });
@@ -117,7 +117,7 @@ class SingletonName implements NameRegistry {
  *
  * @throws `invalid_value`, `bad_child_spec`, and with `eager`, `no_node`
  */
-export function name<T extends BehaviourClass>(
+export function name<T extends BehaviorClass>(
   key: unknown,
   spec: T & WithoutArguments<T>,
   options?: SingletonOptions,
@@ -147,7 +147,7 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
       'options.placement',
       'a function runs only on its own node; pass a class or { module, exported, args }',
     );
-  if (eager) standByOnce(presentScheduler(), ref);
+  if (eager) standByOnce(currentScheduler(), ref);
   return { via: new SingletonName(ref), name: key };
 }
 
@@ -218,7 +218,7 @@ export function childSpec(
 ): ChildSpec {
   const job = { ...readSingletonSpec('Paxtor.childSpec', key, spec, classId), idleMs: null, isPinned: true };
   const start = (self: Self): Pid => self.spawnLink((own) => standBy(own, job));
-  return { id: tuple2(nameAtom('$singleton'), key), start, type: 'supervisor', ...definedOf(options) };
+  return { id: tuple2(nameAtom('$singleton'), key), start, type: 'supervisor', ...withoutUndefined(options) };
 }
 
 /**
@@ -244,7 +244,7 @@ function standByOnce(at: Scheduler, ref: SingletonRef): void {
 function refOf(operation: string, given: ViaName): SingletonRef {
   const via: unknown = (given as Partial<ViaName> | null)?.via;
   if (via instanceof SingletonName) return via.ref;
-  return accepted(
+  return unwrapChecked(
     operation,
     invalid('name', `the argument must come from Paxtor.name, but it is ${describeValue(given)}`),
   );

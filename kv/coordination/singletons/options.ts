@@ -7,7 +7,7 @@ import {
   POSITIVE_INTEGER,
   type OptionRules,
 } from '../../common/options.ts';
-import { isText } from '../../common/shape.ts';
+import { isString } from '../../common/shape.ts';
 import type { SingletonPlacement } from './placement.ts';
 
 /** The options of `Paxtor.name`. */
@@ -49,7 +49,7 @@ const RULES: OptionRules = {
   idleMs: [(ms) => ms === null || (isPositive(ms) && ms < Infinity), 'a positive number of milliseconds'],
   timeoutMs: [isPositive, 'a positive number of milliseconds'],
   waitingMax: POSITIVE_INTEGER,
-  classId: [isText, 'a string'],
+  classId: [isString, 'a string'],
 };
 
 /** @throws `invalid_value` */

@@ -4,7 +4,7 @@ import { describeValue, innerOf, messageOf, nameAtom, tuple2, type Scheduler } f
 import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import type { StoreError } from '../../errors.ts';
 import { chooseByHash } from '../../hash.ts';
-import { runApart } from '../../common/processes.ts';
+import { runInHelper } from '../../common/processes.ts';
 import { coordinationError } from '../error-messages.ts';
 import {
   askOrNull,
@@ -56,7 +56,7 @@ export async function chooseNode(
   if (placement === 'hash') return chooseByHash(singletonKey('placement', key), nodes, (node) => node) as string;
   const failed = (why: string, cause?: unknown): StoreError =>
     coordinationError('placement_failed', 'not-applied', { name: describeValue(key), nodes, why }, cause);
-  const chosen = await runApart(self, () => placement(nodes, key)).catch((error: unknown) => {
+  const chosen = await runInHelper(self, () => placement(nodes, key)).catch((error: unknown) => {
     throw hasCode(error, 'exited') ? failed(messageOf(error), error) : error;
   });
   if (nodes.includes(chosen)) return chosen;

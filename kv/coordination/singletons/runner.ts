@@ -56,7 +56,7 @@ const STANDBY_RETRY_MS = 100;
 const isWhere = (message: unknown): message is RequestMessage => isRequest(message, GEN_CALL) && message[2] === WHERE;
 const isMove = (message: unknown): message is RequestMessage =>
   isRequest(message, GEN_CALL) && isTagged(message[2], MOVE, 2);
-const isQuestion = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
+const isRunnerRequest = (message: unknown): message is RequestMessage => isWhere(message) || isMove(message);
 
 /** A standby runner is linked to its parent, and exits with the singleton's reason. */
 export async function spawnRunner(self: Self, job: SingletonJob, role: RunnerRole): Promise<Pid> {
@@ -75,7 +75,7 @@ export async function spawnRunner(self: Self, job: SingletonJob, role: RunnerRol
 }
 
 /** Whether a runner has exited only because the singleton must run elsewhere. */
-export function isHandedOn(reason: unknown): boolean {
+export function isHandoff(reason: unknown): boolean {
   return reason === MOVED || isLockLostReason(reason);
 }
 
@@ -88,9 +88,9 @@ export async function runSingleton(self: Self, job: SingletonJob, role: RunnerRo
   markInternal(self);
   if (role === 'onDemand') {
     // The caller must learn why a start has failed, so the start waits for the caller's request.
-    const question = await self.receive(isWhere, { timeoutMs: ON_DEMAND_MS, otherwise: null });
-    if (question === null) return;
-    self.send(self.pid, question);
+    const request = await self.receive(isWhere, { timeoutMs: ON_DEMAND_MS, otherwise: null });
+    if (request === null) return;
+    self.send(self.pid, request);
   }
   const reason = await new Runner(self, job, role).run();
   if (role === 'standby') self.exit(reason);
@@ -232,7 +232,7 @@ class Runner {
   }
 
   #answerAll(answer: unknown): void {
-    for (const [, from] of innerOf(this.#self).takeAll(isQuestion, null)) replyTo(this.#self, from, answer);
+    for (const [, from] of innerOf(this.#self).takeAll(isRunnerRequest, null)) replyTo(this.#self, from, answer);
   }
 
   #isServer(pid: Pid): boolean {

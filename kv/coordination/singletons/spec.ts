@@ -7,7 +7,7 @@ import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '.
 import { checkChildSpec } from '../../../supervisors/start/child-spec.ts';
 import { exportedOf, isLibraryModule, isRunnable, STARTABLE } from '../../../supervisors/start/start-class.ts';
 import { nameInKey } from '../../backends/registers.ts';
-import { accepted, invalid } from '../../key.ts';
+import { unwrapChecked, invalid } from '../../key.ts';
 import { coordinationError } from '../error-messages.ts';
 import { singletonKey, type SentStart } from './messages.ts';
 
@@ -47,7 +47,7 @@ export function readSingletonSpec(
   if (typeof start === 'function') return { key: name, start, shutdown, classId: givenId ?? null, sent: null };
   for (const field of ['name', 'node'] as const)
     if (start[field] !== undefined)
-      accepted(operation, invalid(`start.${field}`, `the start of a singleton cannot have a ${field}`));
+      unwrapChecked(operation, invalid(`start.${field}`, `the start of a singleton cannot have a ${field}`));
   const classId = givenId ?? ('server' in start ? exportedOf(start.server) : start.exported);
   return { key: name, start, shutdown, classId, sent: toSent(operation, start, classId) };
 }

@@ -3,7 +3,7 @@ import { isExit, type Self } from '../../../runtime/index.ts';
 import { innerOf, samePid } from '../../../runtime/internal.ts';
 import { endChild } from '../../../supervisors/supervisor/start-child.ts';
 import { markInternal, sleepInProcess } from '../../common/processes.ts';
-import { isHandedOn, spawnRunner } from './runner.ts';
+import { isHandoff, spawnRunner } from './runner.ts';
 import type { SingletonJob } from './spec.ts';
 
 const RESTART_MS_MIN = 10;
@@ -20,7 +20,7 @@ export async function standBy(self: Self, job: SingletonJob): Promise<void> {
     const runner = await spawnRunner(self, job, 'standby');
     const { pid, reason } = await self.receive(isExit());
     if (!samePid(pid, runner)) await endChild(self, runner, 'infinity');
-    if (!samePid(pid, runner) || !isHandedOn(reason)) self.exit(reason);
+    if (!samePid(pid, runner) || !isHandoff(reason)) self.exit(reason);
   }
 }
 

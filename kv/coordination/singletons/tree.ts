@@ -1,8 +1,8 @@
 /** The processes of one singleton, as far as its supervisors run on this thread. None of them may outlive the lock. */
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, revived, type Scheduler } from '../../../runtime/internal.ts';
-import { inherit } from '../../../supervisors/supervisor/orphans.ts';
-import { begunChildren, endChildren, mayLive } from '../../../supervisors/supervisor/start-child.ts';
+import { innerOf, retriedOnNoproc, type Scheduler } from '../../../runtime/internal.ts';
+import { watchOrphans } from '../../../supervisors/supervisor/orphans.ts';
+import { startingChildren, endChildren, mayBeAlive } from '../../../supervisors/supervisor/start-child.ts';
 
 export class SingletonTree {
   readonly #runner: Self;
@@ -14,19 +14,19 @@ export class SingletonTree {
   constructor(runner: Self) {
     this.#runner = runner;
     this.#at = innerOf(runner).scheduler;
-    inherit(runner, this.#adopt);
+    watchOrphans(runner, this.#adopt);
   }
 
   onStarted(top: Pid): void {
     const process = this.#at.find(top);
     this.#top = top;
-    if (process !== undefined) revived.add(process.pid);
-    if (process?.server?.kind === 'supervisor') inherit(process, this.#adopt);
+    if (process !== undefined) retriedOnNoproc.add(process.pid);
+    if (process?.server?.kind === 'supervisor') watchOrphans(process, this.#adopt);
   }
 
   /** Ends all processes at once, even if they trap exits or are still starting. */
   endNow(reason: unknown): void {
-    const tops = this.#top === null ? begunChildren(this.#runner) : [this.#top];
+    const tops = this.#top === null ? startingChildren(this.#runner) : [this.#top];
     for (const pid of this.#descendants(tops)) {
       const process = this.#at.find(pid);
       if (process === undefined) this.#at.exit(this.#runner.pid, pid, Exit.kill);
@@ -41,7 +41,7 @@ export class SingletonTree {
   }
 
   readonly #adopt = (pids: readonly Pid[]): void => {
-    for (const [key, pid] of this.#orphans) if (!mayLive(this.#runner, pid)) this.#orphans.delete(key);
+    for (const [key, pid] of this.#orphans) if (!mayBeAlive(this.#runner, pid)) this.#orphans.delete(key);
     for (const pid of pids) this.#orphans.set(pid.key, pid);
   };
 
@@ -50,6 +50,6 @@ export class SingletonTree {
     const found = new Map([...tops, ...this.#orphans.values()].map((pid) => [pid.key, pid]));
     for (const pid of found.values())
       for (const child of this.#at.find(pid)?.server?.children ?? []) found.set(child.key, child);
-    return [...found.values()].filter((pid) => mayLive(this.#runner, pid));
+    return [...found.values()].filter((pid) => mayBeAlive(this.#runner, pid));
   }
 }

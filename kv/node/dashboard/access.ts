@@ -14,7 +14,7 @@ export interface AccessRules {
   readonly mayAct: boolean;
 }
 
-export interface Asked {
+export interface AccessRequest {
   readonly method?: string | undefined;
   readonly url?: string | undefined;
   readonly headers: IncomingHttpHeaders;
@@ -27,7 +27,7 @@ export type Access =
 const refuse = (status: number, text: string): Access => ({ ok: false, status, text });
 
 /** Returns the requested path without the token, or the HTTP status and the reason of a refusal. */
-export function judge({ method, url = '/', headers }: Asked, rules: AccessRules): Access {
+export function checkAccess({ method, url = '/', headers }: AccessRequest, rules: AccessRules): Access {
   const host = headers.host ?? '';
   if (!isKnownHost(host, rules.hosts))
     return refuse(421, `Unknown host ${JSON.stringify(host)}. Add it to the hosts option of quorate.observe().`);
@@ -36,7 +36,7 @@ export function judge({ method, url = '/', headers }: Asked, rules: AccessRules)
   if (path === null) return refuse(403, 'The token is missing or wrong. Open the complete URL of the dashboard.');
   if (method === 'POST') {
     if (!rules.mayAct) return refuse(403, 'The dashboard is read-only. Start it with actions: true or --actions.');
-    if (isForeign(headers, host)) return refuse(403, 'Actions must be JSON requests from the same origin.');
+    if (isCrossSite(headers, host)) return refuse(403, 'Actions must be JSON requests from the same origin.');
   } else if (method !== 'GET') return refuse(405, 'Only GET and POST are supported.');
   return { ok: true, path, query: new URLSearchParams(query) };
 }
@@ -50,16 +50,16 @@ function isKnownHost(host: string, hosts: readonly string[]): boolean {
 /** Returns the part of the path after the token, or null if the token is wrong or missing. */
 function pathBelow(pathname: string, token: string): string | null {
   const [, given = '', ...rest] = pathname.split('/');
-  return isSame(given, token) && rest.length > 0 ? rest.join('/') : null;
+  return isSameToken(given, token) && rest.length > 0 ? rest.join('/') : null;
 }
 
 /** Compares in constant time, so that the response time does not reveal how much of the token is correct. */
-function isSame(given: string, token: string): boolean {
+function isSameToken(given: string, token: string): boolean {
   const [a, b] = [given, token].map((text) => createHash('sha256').update(text).digest());
   return timingSafeEqual(a as Buffer, b as Buffer);
 }
 
 /** Prevents cross-site request forgery: browsers send the `Origin` of a script, and an HTML form cannot send JSON. */
-function isForeign({ origin, 'content-type': type }: IncomingHttpHeaders, host: string): boolean {
+function isCrossSite({ origin, 'content-type': type }: IncomingHttpHeaders, host: string): boolean {
   return type !== 'application/json' || !(origin === undefined || origin.endsWith(`://${host}`));
 }

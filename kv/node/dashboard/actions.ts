@@ -2,34 +2,34 @@
 import { Exit, hasCode, tuple, type Self } from '../../../runtime/index.ts';
 import { innerOf, nameAtom } from '../../../runtime/internal.ts';
 import { cron } from '../../coordination/cron/cron.ts';
-import { takeAway } from '../../coordination/locks/query.ts';
+import { forceRelease } from '../../coordination/locks/query.ts';
 import { currentHolder } from '../../coordination/service/client.ts';
 import type { LiveEntry } from '../../coordination/service/messages.ts';
 import { lockKey, type LockKind } from '../../coordination/service/queue.ts';
 import { askOrNull, MOVE } from '../../coordination/singletons/messages.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
-import { isText, union, type Shape } from '../../common/shape.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
+import { isString, union, type Shape } from '../../common/shape.ts';
 import { pause } from '../../common/waiting.ts';
-import type { Action, ActionAnswer, ProcessAnswer } from './answers.ts';
+import type { Action, ActionResponse, ProcessResponse } from './answers.ts';
 import { pidOf } from './census.ts';
 import { isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
 
 const MOVE_MS = 20_000;
 /** How long the `run` action waits for an early failure, such as an unknown schedule, before it reports success. */
-const BEGIN_MS = 300;
+const EARLY_FAILURE_MS = 300;
 
 export const isAction: Shape = union({
-  stop: { node: isText, id: isText },
-  release: { id: isText },
-  move: { id: isText },
-  run: { name: isText },
+  stop: { node: isString, id: isString },
+  release: { id: isString },
+  move: { id: isString },
+  run: { name: isString },
 });
 
-const done = (text: string): ActionAnswer => ({ ok: true, text });
-const refused = (text: string): ActionAnswer => ({ ok: false, text });
+const done = (text: string): ActionResponse => ({ ok: true, text });
+const refused = (text: string): ActionResponse => ({ ok: false, text });
 
 /** Must be called in a process. `nodes` are the names of the cluster's nodes. */
-export async function act(self: Self, action: Action, nodes: readonly string[]): Promise<ActionAnswer> {
+export async function runAction(self: Self, action: Action, nodes: readonly string[]): Promise<ActionResponse> {
   switch (action.kind) {
     case 'stop':
       return stop(self, action.node, action.id, nodes);
@@ -43,31 +43,31 @@ export async function act(self: Self, action: Action, nodes: readonly string[]):
 }
 
 /** The dashboard does not stop processes that the node needs. */
-export function stopRefusal(found: ProcessAnswer | null): ActionAnswer | null {
+export function stopRefusal(found: ProcessResponse | null): ActionResponse | null {
   if (found === null) return refused('The process has exited, or its node does not respond.');
   return found.isInternal ? refused(`${found.pid} is a system process and cannot be stopped.`) : null;
 }
 
 /** Sends the exit signal `shutdown`, as a supervisor does, so a process that traps exits can clean up. */
-function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionAnswer {
+function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionResponse {
   const pid = nodes.includes(node) ? pidOf(nameAtom(node), id) : undefined;
   if (pid === undefined) return refused(`Process ${id} does not exist on ${node}.`);
   self.exit(pid, Exit.shutdown);
   return done(`Sent a shutdown signal to ${pid.toString()}.`);
 }
 
-async function release(id: string): Promise<ActionAnswer> {
+async function release(id: string): Promise<ActionResponse> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const holder = await holderOf('lock', id);
   if (holder === null) return refused('The lock is no longer held.');
   const { pid, leaseMs } = holder;
-  await new Promise<void>((resolve, reject) => void takeAway('lock', keyOfId(id), leaseMs, resolve).catch(reject));
+  await new Promise<void>((resolve, reject) => void forceRelease('lock', keyOfId(id), leaseMs, resolve).catch(reject));
   return done(
     `Revoked the lock. ${pid.node} has ${leaseMs / 1000} s to stop its work. Keep the dashboard's node running.`,
   );
 }
 
-async function move(self: Self, id: string): Promise<ActionAnswer> {
+async function move(self: Self, id: string): Promise<ActionResponse> {
   if (isTooLong(id)) return refused(TOO_LONG_TEXT);
   const runner = (await holderOf('singleton', id))?.pid;
   if (runner === undefined) return refused('The singleton is no longer running.');
@@ -78,15 +78,15 @@ async function move(self: Self, id: string): Promise<ActionAnswer> {
 }
 
 function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
-  return currentHolder(presentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
+  return currentHolder(currentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
 }
 
 /** Does not wait for a long run to end, because the schedules view shows the outcome. */
-async function run(self: Self, name: string): Promise<ActionAnswer> {
+async function run(self: Self, name: string): Promise<ActionResponse> {
   const asked = cron.run(name).then(
     () => done(`Ran ${name}.`),
     (error: unknown) => refused(hasCode(error, 'invalid_value') ? `Schedule ${name} does not exist.` : String(error)),
   );
-  const begun = pause(innerOf(self).scheduler.env, BEGIN_MS).then(() => done(`Requested a run of ${name}.`));
+  const begun = pause(innerOf(self).scheduler.env, EARLY_FAILURE_MS).then(() => done(`Requested a run of ${name}.`));
   return Promise.race([asked, begun]);
 }

@@ -11,13 +11,13 @@ import { callService, liveEntries } from '../../coordination/service/client.ts';
 import { lockKey } from '../../coordination/service/queue.ts';
 import { registersAt } from '../../coordination/service/remote-registers.ts';
 import { decodeValue } from '../../key.ts';
-import type { ActorsAnswer, ObservedActor } from './answers.ts';
+import type { ActorsResponse, ObservedActor } from './answers.ts';
 import { describeName } from './ids.ts';
-import { fitting, listed } from './work.ts';
+import { matcher, listed } from './work.ts';
 
 const READ_MAX = 1000;
 const SHOWN_MAX = 200;
-const ANSWER_MS = 5000;
+const TIMEOUT_MS = 5000;
 /** A larger state is not decoded for a row, which shows its size instead. */
 const ROW = { stateBytes: 2000, characters: 100, timers: 3 };
 const DETAIL = { stateBytes: Infinity, characters: 20_000, timers: 100 };
@@ -35,17 +35,21 @@ interface Sample extends HostedType {
 
 /** Reads up to `READ_MAX` actors of every type that has a host. */
 export async function sampleActors(at: Scheduler): Promise<Sample[]> {
-  const samples = (await listLocks('actors', { timeoutMs: ANSWER_MS })).map(async (lock) => {
+  const samples = (await listLocks('actors', { timeoutMs: TIMEOUT_MS })).map(async (lock) => {
     const hosted = hostedType(lock.key as string, lock.holders);
-    const found = await callService(at, { kind: 'list', prefix: actorPrefix(hosted.type), limit: READ_MAX }, ANSWER_MS);
+    const found = await callService(
+      at,
+      { kind: 'list', prefix: actorPrefix(hosted.type), limit: READ_MAX },
+      TIMEOUT_MS,
+    );
     const actors = found.flatMap(({ key, value }) => observedActor(hosted, nameInKey(key) as string, value, ROW) ?? []);
     return { ...hosted, actors, isPartial: found.length === READ_MAX };
   });
   return Promise.all(samples);
 }
 
-export async function findActors(at: Scheduler, samples: readonly Sample[], find: string): Promise<ActorsAnswer> {
-  const fits = fitting(find);
+export async function findActors(at: Scheduler, samples: readonly Sample[], find: string): Promise<ActorsResponse> {
+  const fits = matcher(find);
   const partial = samples.filter(({ isPartial }) => isPartial);
   const missing = partial.filter(({ actors }) => find !== '' && !actors.some(({ key }) => key === find));
   const exact = await Promise.all(missing.map((hosted) => readActor(at, hosted, find, ROW)));
@@ -70,32 +74,37 @@ function hostedType(type: string, hosts: readonly { readonly pid: Pid }[]): Host
   return { type, hosts: new Set(hosts.map(({ pid }) => pid.key)) };
 }
 
-async function readActor(at: Scheduler, of: HostedType, key: string, most: typeof ROW): Promise<ObservedActor | null> {
-  const found = await registersAt(at).read(actorKey(of.type, key), { timeoutMs: ANSWER_MS });
-  return found && observedActor(of, key, found.value, most);
+async function readActor(
+  at: Scheduler,
+  hosted: HostedType,
+  key: string,
+  limits: typeof ROW,
+): Promise<ObservedActor | null> {
+  const found = await registersAt(at).read(actorKey(hosted.type, key), { timeoutMs: TIMEOUT_MS });
+  return found && observedActor(hosted, key, found.value, limits);
 }
 
 function observedActor(
   { type, hosts }: HostedType,
   key: string,
   value: unknown,
-  most: typeof ROW,
+  limits: typeof ROW,
 ): ObservedActor | null {
   const stored = value as StoredActor;
   const { owner, state, timers } = stored;
   // The register of an actor whose node has crashed names that node until the next activation.
   const node = owner !== null && hosts.has(owner.key) ? owner.node : null;
   if (node === null && !exists(stored)) return null;
-  const isShown = state !== null && state.length <= most.stateBytes;
+  const isShown = state !== null && state.length <= limits.stateBytes;
   return {
     type,
     key,
     node,
-    state: isShown ? describeValue(decodeValue(state), most.characters) : null,
+    state: isShown ? describeValue(decodeValue(state), limits.characters) : null,
     stateBytes: state?.length ?? 0,
     timers: {
       total: timers.length,
-      shown: listed(timers, (a, b) => a.dueMs - b.dueMs, most.timers).shown.map(
+      shown: listed(timers, (a, b) => a.dueMs - b.dueMs, limits.timers).shown.map(
         ({ name, method, dueMs, failures }) => ({
           name: describeName(name),
           method,

@@ -1,6 +1,6 @@
 /** The problems that the dashboard shows first: missing members, and the conditions that the node reports. */
 import type { Condition } from '../../membership/log-messages.ts';
-import { list } from '../../common/list-names.ts';
+import { listNames } from '../../common/list-names.ts';
 import type { Advice, ObservedCondition, ObservedNode, StoreStatus } from './answers.ts';
 
 /** These conditions end without an operator. */
@@ -9,11 +9,11 @@ const TRANSIENT: readonly string[] = ['catching_up', 'step_pending'] satisfies C
 /** The result is empty for a healthy cluster. */
 export function adviceFor(status: StoreStatus | null, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
   if (status === null) return [];
-  const conditions = status.conditions.map((condition) => aboutCondition(condition, status.hasQuorum));
-  return [...aboutMissing(status, nodes, nowAtMs), ...conditions];
+  const conditions = status.conditions.map((condition) => conditionAdvice(condition, status.hasQuorum));
+  return [...missingVoterAdvice(status, nodes, nowAtMs), ...conditions];
 }
 
-function aboutCondition({ code, text }: ObservedCondition, hasQuorum: boolean): Advice {
+function conditionAdvice({ code, text }: ObservedCondition, hasQuorum: boolean): Advice {
   const level = !hasQuorum ? 'error' : TRANSIENT.includes(code) ? 'info' : 'warning';
   const [title = '', ...rest] = text.split(/(?<=\.) /);
   return { code, level, title, text: rest.join(' '), command: null };
@@ -22,12 +22,12 @@ function aboutCondition({ code, text }: ObservedCondition, hasQuorum: boolean): 
 /**
  * A node reports missing voters as a condition only once the quorum is lost, so the dashboard adds an earlier warning.
  */
-function aboutMissing(status: StoreStatus, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
+function missingVoterAdvice(status: StoreStatus, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
   if (!status.hasQuorum || status.configuration === null) return [];
   const { members, quorum } = status.configuration;
   const missing = members.filter(({ state }) => state === 'missing').map(({ name }) => name);
   if (missing.length === 0) return [];
-  const names = list(missing);
+  const names = listNames(missing);
   const downMs = nowAtMs - lastDownAtMs(missing, nodes);
   const since = Number.isFinite(downMs) ? ` (for ${durationText(downMs)})` : '';
   const title = `${names} ${missing.length === 1 ? 'is' : 'are'} down${since}.`;

@@ -3,40 +3,40 @@ import type { LocalNode } from '../../../runtime/index.ts';
 import { runProcess } from '../../../runtime/internal.ts';
 import { DURATIONS_MS } from '../../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
-import { act, isAction, stopRefusal } from './actions.ts';
+import { runAction, isAction, stopRefusal } from './actions.ts';
 import { findActors, observeActor, sampleActors } from './actors.ts';
 import { adviceFor } from './advice.ts';
 import type {
   Action,
   Branch,
-  ClusterAnswer,
-  ProcessAnswer,
+  ClusterResponse,
+  ProcessResponse,
   ObservedProcess,
-  ProcessesAnswer,
-  TreesAnswer,
+  ProcessesResponse,
+  TreesResponse,
 } from './answers.ts';
-import type { Counted } from './census.ts';
+import type { ProcessRows } from './census.ts';
 import { Collector } from './collect.ts';
-import { Fresh } from './fresh.ts';
+import { QueryCache } from './fresh.ts';
 import { allKeys, observeKey, observeKeys } from './keys.ts';
-import type { OneProcess, Processes } from './reporter.ts';
-import { observeWork } from './work.ts';
+import type { ProcessDetailQuery, ProcessesQuery } from './reporter.ts';
+import { observeCoordination } from './work.ts';
 
-const FRESH_MS = 900;
+const CACHE_MS = 900;
 const FIND_MAX = 200;
 const PROCESSES_MAX = 60;
 
-export class Answers {
+export class DashboardApi {
   readonly #node: LocalNode;
   readonly #mayAct: boolean;
-  readonly #nodes: Collector;
-  readonly #fresh: Fresh;
+  readonly #collector: Collector;
+  readonly #cache: QueryCache;
 
   constructor(node: LocalNode, first: () => string, mayAct: boolean) {
     this.#node = node;
     this.#mayAct = mayAct;
-    this.#nodes = new Collector(node.scheduler, first);
-    this.#fresh = new Fresh(node.scheduler.env, FRESH_MS);
+    this.#collector = new Collector(node.scheduler, first);
+    this.#cache = new QueryCache(node.scheduler.env, CACHE_MS);
   }
 
   /** Handles `GET data/<path>`. Returns undefined for an unknown path. */
@@ -46,26 +46,26 @@ export class Answers {
     const at = this.#node.scheduler;
     switch (path) {
       case 'cluster':
-        return this.#cluster(given('from') || this.#nodes.first());
+        return this.#cluster(given('from') || this.#collector.first());
       case 'work':
-        return this.#fresh.get(`work ${given('find')}`, () =>
-          runProcess(at, () => observeWork(at.env.systemTime(), given('find'))),
+        return this.#cache.get(`work ${given('find')}`, () =>
+          runProcess(at, () => observeCoordination(at.env.systemTime(), given('find'))),
         );
       case 'keys':
-        return this.#fresh
+        return this.#cache
           .get(`keys ${bucket}`, () => runProcess(at, () => allKeys(bucket)))
           .then((all) => observeKeys(bucket, all, given('find')));
       case 'key':
         // The id is not truncated like the other parameters, because it is the encoded key.
         return runProcess(at, () => observeKey(bucket, query.get('id') ?? ''));
       case 'actors':
-        return this.#fresh
+        return this.#cache
           .get('actors', () => runProcess(at, () => sampleActors(at)))
           .then((samples) => findActors(at, samples, query.get('find') ?? ''));
       case 'actor':
         return runProcess(at, () => observeActor(at, query.get('type') ?? '', query.get('key') ?? ''));
       case 'trees':
-        return this.#fresh.get('trees', () => this.#trees(), 1);
+        return this.#cache.get('trees', () => this.#trees(), 1);
       case 'processes':
         return this.#processes({
           kind: 'processes',
@@ -87,34 +87,34 @@ export class Answers {
       const refusal = stopRefusal(await this.#process(asked.node, { kind: 'process', id: asked.id }));
       if (refusal !== null) return refusal;
     }
-    return runProcess(this.#node.scheduler, (self) => act(self, asked, this.#nodes.names));
+    return runProcess(this.#node.scheduler, (self) => runAction(self, asked, this.#collector.names));
   }
 
-  async #cluster(from: string): Promise<ClusterAnswer> {
-    const nodes = await this.#fresh.get('cluster', () => this.#nodes.poll(), 1);
+  async #cluster(from: string): Promise<ClusterResponse> {
+    const nodes = await this.#cache.get('cluster', () => this.#collector.poll(), 1);
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
-    const isThere = nodes.some(
+    const isAvailable = nodes.some(
       ({ node, report, failure }) => node === from && report !== null && failure !== 'disconnected',
     );
-    const seenFrom = isThere ? from : (nodes.find(({ failure }) => failure === null)?.node ?? from);
-    const status = this.#nodes.statusOf(seenFrom);
+    const seenFrom = isAvailable ? from : (nodes.find(({ failure }) => failure === null)?.node ?? from);
+    const status = this.#collector.statusOf(seenFrom);
     const advice = adviceFor(status, nodes, nowAtMs);
     return { nowAtMs, seenFrom, status, advice, nodes, mayAct: this.#mayAct, boundsMs: DURATIONS_MS };
   }
 
-  async #trees(): Promise<TreesAnswer> {
-    const heard = await this.#nodes.askAll<readonly Branch[]>({ kind: 'trees' });
-    return { nodes: heard.map(([node, answer]) => ({ node, trees: answer.ok ? answer.value : null })) };
+  async #trees(): Promise<TreesResponse> {
+    const results = await this.#collector.askAll<readonly Branch[]>({ kind: 'trees' });
+    return { nodes: results.map(([node, answer]) => ({ node, trees: answer.ok ? answer.value : null })) };
   }
 
-  async #processes(question: Processes): Promise<ProcessesAnswer> {
-    const heard = await this.#fresh.get(
+  async #processes(question: ProcessesQuery): Promise<ProcessesResponse> {
+    const results = await this.#cache.get(
       `processes ${question.by} ${question.find}`,
-      () => this.#nodes.askAll<Counted>(question),
+      () => this.#collector.askAll<ProcessRows>(question),
       1,
     );
-    const found = heard.flatMap(([, answer]) => (answer.ok ? [answer.value] : []));
+    const found = results.flatMap(([, answer]) => (answer.ok ? [answer.value] : []));
     const weight = (one: ObservedProcess): number => (question.by === 'memory' ? one.bytes : one.mailbox);
     // Without a search term, only processes that have messages or state are listed.
     const isWanted = (one: ObservedProcess): boolean => question.find !== '' || one.mailbox > 0 || one.bytes > 0;
@@ -124,14 +124,14 @@ export class Answers {
     return {
       total: found.reduce((sum, { total }) => sum + total, 0),
       shown: rows.slice(0, PROCESSES_MAX),
-      unresponsive: heard.flatMap(([node, answer]) => (answer.ok ? [] : [node])),
+      unresponsive: results.flatMap(([node, answer]) => (answer.ok ? [] : [node])),
     };
   }
 
   /** Resolves to null if the process has exited or its node does not respond. */
-  async #process(node: string, question: OneProcess): Promise<ProcessAnswer | null> {
-    if (!this.#nodes.names.includes(node)) return null;
-    const answer = await this.#nodes.ask(node, question);
-    return answer.ok ? (answer.value as ProcessAnswer | null) : null;
+  async #process(node: string, question: ProcessDetailQuery): Promise<ProcessResponse | null> {
+    if (!this.#collector.names.includes(node)) return null;
+    const answer = await this.#collector.ask(node, question);
+    return answer.ok ? (answer.value as ProcessResponse | null) : null;
   }
 }

@@ -6,21 +6,21 @@
  */
 
 /** The metrics, cluster status and recent events of one node. */
-export interface NodeFigures {
+export interface NodeReport {
   readonly node: string;
   readonly nowAtMs: number;
   readonly startedAtMs: number;
   /** The id of the OS process, and the Node.js version. */
   readonly osProcess: { readonly pid: number; readonly node: string };
-  readonly threads: readonly ThreadFigures[];
-  readonly peers: readonly PeerFigures[];
-  readonly buckets: readonly BucketFigures[];
+  readonly threads: readonly ThreadReport[];
+  readonly peers: readonly PeerReport[];
+  readonly buckets: readonly BucketReport[];
   readonly status: StoreStatus | null;
   /** The oldest event comes first. */
-  readonly events: readonly Happening[];
+  readonly events: readonly NodeEvent[];
 }
 
-export interface ThreadFigures {
+export interface ThreadReport {
   readonly thread: number;
   readonly processes: number;
   readonly mailboxMax: number;
@@ -31,7 +31,7 @@ export interface ThreadFigures {
   readonly loopDelayMs: number;
 }
 
-export interface PeerFigures {
+export interface PeerReport {
   readonly node: string;
   readonly queuedBytes: number;
   /** Null if the round trip takes longer than a second. */
@@ -39,15 +39,15 @@ export interface PeerFigures {
 }
 
 /** The metrics of a bucket on one node. */
-export interface BucketFigures {
+export interface BucketReport {
   readonly bucket: string;
   readonly keys: number;
   readonly tombstones: number;
-  readonly operations: readonly OperationFigures[];
+  readonly operations: readonly OperationReport[];
 }
 
 /** Counters since the start of the node. */
-export interface OperationFigures {
+export interface OperationReport {
   readonly kind: 'put' | 'read' | 'change';
   readonly count: number;
   readonly failed: number;
@@ -88,7 +88,7 @@ export interface StoreStatus {
   }[];
 }
 
-export interface Happening {
+export interface NodeEvent {
   /** The sequence number in the node's event log. */
   readonly number: number;
   readonly atMs: number;
@@ -110,7 +110,7 @@ export interface Happening {
 export interface ObservedNode {
   readonly node: string;
   /** Null if the node has never responded. If the last poll failed, this is an older report. */
-  readonly report: Omit<NodeFigures, 'status'> | null;
+  readonly report: Omit<NodeReport, 'status'> | null;
   /** Why the last poll failed, or null if it succeeded. */
   readonly failure: 'disconnected' | 'timeout' | 'no_reporter' | null;
   readonly reportedAtMs: number | null;
@@ -126,7 +126,7 @@ export interface Advice {
   readonly command: string | null;
 }
 
-export interface ClusterAnswer {
+export interface ClusterResponse {
   readonly nowAtMs: number;
   /** The node that reported `status`. */
   readonly seenFrom: string;
@@ -187,7 +187,7 @@ export interface Listed<T> {
 }
 
 /** The locks, singletons, leaders and schedules. If they cannot be read, the lists are empty and `problem` says why. */
-export interface WorkAnswer {
+export interface CoordinationResponse {
   readonly nowAtMs: number;
   readonly problem: string | null;
   readonly waiting: number;
@@ -215,12 +215,12 @@ export interface ObservedActor {
   }>;
 }
 
-export interface ActorsAnswer extends Listed<ObservedActor> {
+export interface ActorsResponse extends Listed<ObservedActor> {
   /** These types may have more actors than were read, and `total` does not count those. */
   readonly partialTypes: readonly string[];
 }
 
-export interface KeysAnswer {
+export interface KeysResponse {
   readonly bucket: string;
   readonly problem: string | null;
   /** The number of keys that match the search term. */
@@ -228,7 +228,7 @@ export interface KeysAnswer {
   readonly shown: readonly { readonly id: string; readonly name: string }[];
 }
 
-export interface KeyAnswer {
+export interface KeyResponse {
   readonly bucket: string;
   readonly id: string;
   readonly name: string;
@@ -264,12 +264,12 @@ export interface ObservedProcess {
   readonly groupSize: number;
 }
 
-export interface ProcessesAnswer extends Listed<ObservedProcess> {
+export interface ProcessesResponse extends Listed<ObservedProcess> {
   /** The nodes that did not respond. */
   readonly unresponsive: readonly string[];
 }
 
-export interface ProcessAnswer extends ObservedProcess {
+export interface ProcessResponse extends ObservedProcess {
   readonly state: string | null;
   readonly messages: readonly string[];
   readonly links: readonly string[];
@@ -295,7 +295,7 @@ export interface Branch {
   readonly more: number;
 }
 
-export interface TreesAnswer {
+export interface TreesResponse {
   readonly nodes: readonly { readonly node: string; readonly trees: readonly Branch[] | null }[];
 }
 
@@ -305,7 +305,7 @@ export type Action =
   | { readonly kind: 'move'; readonly id: string }
   | { readonly kind: 'run'; readonly name: string };
 
-export interface ActionAnswer {
+export interface ActionResponse {
   readonly ok: boolean;
   readonly text: string;
 }

@@ -11,15 +11,15 @@ import {
   pidThread,
   sameRef,
   tuple3,
-  type Resident,
+  type LocalProcess,
 } from '../../../runtime/internal.ts';
 import { isTagged, type Atom, type Pid, type Ref, type Self } from '../../../runtime/index.ts';
-import type { ObservedProcess, ProcessAnswer } from './answers.ts';
+import type { ObservedProcess, ProcessResponse } from './answers.ts';
 import { sizeOf } from './size-of.ts';
 
 export type Order = 'mailbox' | 'memory';
 
-export type Census =
+export type ProcessQuery =
   /** The `most` processes with the longest mailbox or the most memory, among those that match `find`. */
   | { readonly kind: 'top'; readonly by: Order; readonly find: string; readonly most: number }
   | { readonly kind: 'supervisors'; readonly most: number }
@@ -27,7 +27,7 @@ export type Census =
   | { readonly kind: 'some'; readonly counts: readonly number[] }
   | { readonly kind: 'one'; readonly count: number };
 
-export interface Counted<T = ObservedProcess> {
+export interface ProcessRows<T = ObservedProcess> {
   /** The number of matching processes, including those that are not in `rows`. */
   readonly total: number;
   readonly rows: readonly T[];
@@ -35,7 +35,7 @@ export interface Counted<T = ObservedProcess> {
 
 const MODULE: string = new URL('./census.js', import.meta.url).href;
 const COUNTED: Atom = nameAtom('$counted');
-const ANSWER_MS = 1000;
+const TIMEOUT_MS = 1000;
 const TEXT_MAX = 4000;
 const LIST_MAX = 20;
 
@@ -51,101 +51,102 @@ export function pidOf(node: Atom, id: string): Pid | undefined {
 }
 
 /** Runs a query on the given threads of this node. A thread that does not reply within a second is left out. */
-export async function takeCensus<T = ObservedProcess>(
+export async function queryProcesses<T = ObservedProcess>(
   self: Self,
   threads: readonly number[],
-  census: Census,
-): Promise<Counted<T>> {
-  const found: Counted<T>[] = [];
+  query: ProcessQuery,
+): Promise<ProcessRows<T>> {
+  const found: ProcessRows<T>[] = [];
   const own = pidThread(self.pid);
-  if (threads.includes(own)) found.push(count(innerOf(self).scheduler.processes(), census) as Counted<T>);
+  if (threads.includes(own)) found.push(count(innerOf(self).scheduler.processes(), query) as ProcessRows<T>);
   const others = threads.filter((thread) => thread !== own);
   const ref = self.makeRef();
   for (const thread of others)
-    self.spawn(MODULE, 'countHere', [self.pid, ref, census], { thread }).catch(() => undefined);
+    self.spawn(MODULE, 'countHere', [self.pid, ref, query], { thread }).catch(() => undefined);
   const { env } = innerOf(self).scheduler;
-  const deadline = env.now() + ANSWER_MS;
+  const deadline = env.now() + TIMEOUT_MS;
   const isAnswer = (message: unknown): message is readonly unknown[] =>
     isTagged(message, COUNTED, 3) && sameRef(message[1] as Ref, ref);
   for (let left = others.length; left > 0; left--) {
     const timeoutMs = Math.max(0, deadline - env.now());
     const answer = await self.receive(isAnswer, { timeoutMs, otherwise: null });
     if (answer === null) break;
-    found.push(answer[2] as Counted<T>);
+    found.push(answer[2] as ProcessRows<T>);
   }
   return { total: found.reduce((sum, { total }) => sum + total, 0), rows: found.flatMap(({ rows }) => rows) };
 }
 
 /** Runs as a process on each queried thread. It is spawned by its exported name. */
-export function countHere(self: Self, asker: Pid, ref: Ref, census: Census): void {
-  self.send(asker, tuple3(COUNTED, ref, count(innerOf(self).scheduler.processes(), census)));
+export function countHere(self: Self, caller: Pid, ref: Ref, query: ProcessQuery): void {
+  self.send(caller, tuple3(COUNTED, ref, count(innerOf(self).scheduler.processes(), query)));
 }
 
-function count(processes: Iterable<Resident>, census: Census): Counted {
-  const all = [...processes].filter(wantedBy(census));
-  if (census.kind === 'one') return { total: all.length, rows: all.map(detailOf) };
-  if (census.kind !== 'top') {
-    const most = census.kind === 'some' ? census.counts.length : census.most;
+function count(processes: Iterable<LocalProcess>, query: ProcessQuery): ProcessRows {
+  const all = [...processes].filter(filterFor(query));
+  if (query.kind === 'one') return { total: all.length, rows: all.map(detailOf) };
+  if (query.kind !== 'top') {
+    const most = query.kind === 'some' ? query.counts.length : query.most;
     return { total: all.length, rows: all.slice(0, most).map((one) => rowOf(one, 0)) };
   }
-  const rows = census.find === '' ? withoutAlike(all) : all.map((one) => rowOf(one, bytesOf(one)));
-  const weight = (row: ObservedProcess): number => (census.by === 'mailbox' ? row.mailbox : row.bytes);
+  const rows = query.find === '' ? groupSimilar(all) : all.map((one) => rowOf(one, bytesOf(one)));
+  const weight = (row: ObservedProcess): number => (query.by === 'mailbox' ? row.mailbox : row.bytes);
   rows.sort((a, b) => weight(b) - weight(a));
-  return { total: all.length, rows: rows.slice(0, census.most) };
+  return { total: all.length, rows: rows.slice(0, query.most) };
 }
 
 /** Merges similar processes into one row, so that thousands of idle workers do not hide all other processes. */
-function withoutAlike(all: readonly Resident[]): ObservedProcess[] {
+function groupSimilar(all: readonly LocalProcess[]): ObservedProcess[] {
   const rows: ObservedProcess[] = [];
   const places = new Map<string, number>();
   for (const one of all) {
     const row = rowOf(one, bytesOf(one));
-    const isAlike = row.mailbox === 0 && innerOf(one).registeredName === undefined;
-    const place = isAlike ? places.get(row.runs) : undefined;
+    const isSimilar = row.mailbox === 0 && innerOf(one).registeredName === undefined;
+    const place = isSimilar ? places.get(row.runs) : undefined;
     const known = place === undefined ? undefined : rows[place];
     if (place !== undefined && known !== undefined)
       rows[place] = { ...known, name: null, bytes: known.bytes + row.bytes, groupSize: known.groupSize + 1 };
     else {
-      if (isAlike) places.set(row.runs, rows.length);
+      if (isSimilar) places.set(row.runs, rows.length);
       rows.push(row);
     }
   }
   return rows;
 }
 
-function wantedBy(census: Census): (process: Resident) => boolean {
-  switch (census.kind) {
+function filterFor(query: ProcessQuery): (process: LocalProcess) => boolean {
+  switch (query.kind) {
     case 'top': {
-      const find = census.find.toLowerCase();
+      const find = query.find.toLowerCase();
       return (one) => find === '' || `${nameOf(one) ?? ''} ${runsOf(one)} ${one.pid}`.toLowerCase().includes(find);
     }
     case 'supervisors':
       return ({ server }) => server?.kind === 'supervisor';
     case 'some': {
-      const counts = new Set(census.counts);
+      const counts = new Set(query.counts);
       return (one) => counts.has(one.count);
     }
     case 'one':
-      return (one) => one.count === census.count;
+      return (one) => one.count === query.count;
   }
 }
 
-const nameOf = (process: Resident): string | null =>
+const nameOf = (process: LocalProcess): string | null =>
   innerOf(process).registeredName?.name ?? process.server?.label ?? null;
-const runsOf = ({ server, start }: Resident): string => server?.name ?? (start.name === '' ? 'anonymous' : start.name);
+const runsOf = ({ server, start }: LocalProcess): string =>
+  server?.name ?? (start.name === '' ? 'anonymous' : start.name);
 
-function bytesOf(process: Resident): number {
+function bytesOf(process: LocalProcess): number {
   let bytes = process.server?.state == null ? 0 : sizeOf(process.server.state);
   // The messages in a mailbox are usually similar, so the size is extrapolated from the first few.
-  let looked = 0;
+  let sampled = 0;
   let mailBytes = 0;
-  for (let mail = process.mailFirst; mail !== null && looked < 8; mail = mail.next, looked++)
+  for (let mail = process.mailFirst; mail !== null && sampled < 8; mail = mail.next, sampled++)
     mailBytes += sizeOf(mail.message);
-  if (looked > 0) bytes += Math.round((mailBytes / looked) * process.mailCount);
+  if (sampled > 0) bytes += Math.round((mailBytes / sampled) * process.mailCount);
   return bytes;
 }
 
-function rowOf(process: Resident, bytes: number): ObservedProcess {
+function rowOf(process: LocalProcess, bytes: number): ObservedProcess {
   const { pid, server, mailCount, waiting } = process;
   return {
     node: pid.node,
@@ -162,7 +163,7 @@ function rowOf(process: Resident, bytes: number): ObservedProcess {
   };
 }
 
-function detailOf(process: Resident): ProcessAnswer {
+function detailOf(process: LocalProcess): ProcessResponse {
   const { messages, links, monitors, monitoredBy, trapExit } = process.info();
   const some = (list: readonly unknown[]): string[] => list.slice(0, LIST_MAX).map((one) => describeValue(one, 200));
   return {

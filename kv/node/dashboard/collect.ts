@@ -5,21 +5,22 @@
 import { nameAtom, runProcess, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { CallError } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
-import type { NodeFigures, ObservedNode, StoreStatus } from './answers.ts';
-import { OBSERVER, type Question } from './reporter.ts';
+import type { NodeReport, ObservedNode, StoreStatus } from './answers.ts';
+import { REPORTER, type Query } from './reporter.ts';
 
 /** The maximum number of nodes that are polled. */
 const NODES_MAX = 300;
-const ANSWER_MS = 1500;
+const REPORT_TIMEOUT_MS = 1500;
 /** The timeout of a query for which a node has to ask its threads or supervisors. */
-const SEARCH_MS = 4000;
+const QUERY_TIMEOUT_MS = 4000;
 
-export type Silence = NonNullable<ObservedNode['failure']>;
+export type PollFailure = NonNullable<ObservedNode['failure']>;
 
-export type Heard<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: Silence };
+export type QueryResult<T> =
+  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: PollFailure };
 
-interface Known {
-  report: NodeFigures;
+interface LastReport {
+  report: NodeReport;
   reportedAtMs: number;
 }
 
@@ -27,7 +28,7 @@ export class Collector {
   readonly #at: Scheduler;
   /** Returns the node at which discovery starts. By default, the dashboard shows that node's view of the cluster. */
   readonly first: () => string;
-  readonly #last: Map<string, Known> = new Map();
+  readonly #last: Map<string, LastReport> = new Map();
   #names: readonly string[];
 
   constructor(at: Scheduler, first: () => string) {
@@ -42,34 +43,34 @@ export class Collector {
   }
 
   /** Queries one node. A timeout or a lost connection is returned as a result instead of a rejection. */
-  async ask<T>(node: string, question: Question): Promise<Heard<T>> {
-    const server = tuple2(OBSERVER, nameAtom(node));
-    const timeoutMs = question.kind === 'report' ? ANSWER_MS : SEARCH_MS;
+  async ask<T>(node: string, query: Query): Promise<QueryResult<T>> {
+    const server = tuple2(REPORTER, nameAtom(node));
+    const timeoutMs = query.kind === 'report' ? REPORT_TIMEOUT_MS : QUERY_TIMEOUT_MS;
     try {
-      const value = (await runProcess(this.#at, (self) => callServer(self, server, question, timeoutMs))) as T | null;
+      const value = (await runProcess(this.#at, (self) => callServer(self, server, query, timeoutMs))) as T | null;
       return value === null ? { ok: false, failure: 'timeout' } : { ok: true, value };
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
-      return { ok: false, failure: SILENCES[error.code] ?? 'timeout' };
+      return { ok: false, failure: FAILURES[error.code] ?? 'timeout' };
     }
   }
 
   /** Queries all nodes of the cluster. */
-  async askAll<T>(question: Question): Promise<readonly (readonly [node: string, heard: Heard<T>])[]> {
+  async askAll<T>(query: Query): Promise<readonly (readonly [node: string, heard: QueryResult<T>])[]> {
     if (this.#last.size === 0) await this.poll();
-    return Promise.all(this.#names.map(async (node) => [node, await this.ask<T>(node, question)] as const));
+    return Promise.all(this.#names.map(async (node) => [node, await this.ask<T>(node, query)] as const));
   }
 
   /** Discovers the nodes of the cluster and fetches the report of each. */
   async poll(): Promise<readonly ObservedNode[]> {
-    const heard = new Map<string, Silence | null>();
-    for (let next = this.#names; next.length > 0; next = this.#newOnes(heard)) {
-      await Promise.all(next.map(async (node) => heard.set(node, await this.#hear(node))));
+    const results = new Map<string, PollFailure | null>();
+    for (let next = this.#names; next.length > 0; next = this.#unpolled(results)) {
+      await Promise.all(next.map(async (node) => results.set(node, await this.#pollNode(node))));
     }
-    const mentioned = this.#mentioned(heard);
-    this.#names = [...heard.keys()].filter((node) => heard.get(node) === null || mentioned.has(node)).sort(byName);
+    const mentioned = this.#mentioned(results);
+    this.#names = [...results.keys()].filter((node) => results.get(node) === null || mentioned.has(node)).sort(byName);
     for (const node of this.#last.keys()) if (!this.#names.includes(node)) this.#last.delete(node);
-    return this.#names.map((node) => this.#observed(node, heard.get(node) ?? null));
+    return this.#names.map((node) => this.#observed(node, results.get(node) ?? null));
   }
 
   /** The cluster status in the node's last report. */
@@ -77,30 +78,30 @@ export class Collector {
     return this.#last.get(node)?.report.status ?? null;
   }
 
-  async #hear(node: string): Promise<Silence | null> {
-    const answer = await this.ask<NodeFigures>(node, { kind: 'report' });
+  async #pollNode(node: string): Promise<PollFailure | null> {
+    const answer = await this.ask<NodeReport>(node, { kind: 'report' });
     if (!answer.ok) return answer.failure;
     this.#last.set(node, { report: answer.value, reportedAtMs: this.#at.env.systemTime() });
     return null;
   }
 
-  #observed(node: string, failure: Silence | null): ObservedNode {
+  #observed(node: string, failure: PollFailure | null): ObservedNode {
     const known = this.#last.get(node);
     if (known === undefined) return { node, report: null, failure, reportedAtMs: null };
     const { status: _status, ...report } = known.report;
     return { node, report, failure, reportedAtMs: known.reportedAtMs };
   }
 
-  #newOnes(heard: ReadonlyMap<string, unknown>): readonly string[] {
-    const room = NODES_MAX - heard.size;
-    return [...this.#mentioned(heard)].filter((node) => !heard.has(node)).slice(0, room);
+  #unpolled(results: ReadonlyMap<string, unknown>): readonly string[] {
+    const remaining = NODES_MAX - results.size;
+    return [...this.#mentioned(results)].filter((node) => !results.has(node)).slice(0, remaining);
   }
 
   /** The nodes that the reports of this poll mention. If no node responded, the older reports are used. */
-  #mentioned(heard: ReadonlyMap<string, unknown>): ReadonlySet<string> {
-    const answering = [...this.#last].filter(([node]) => heard.get(node) === null);
-    const said = answering.length === 0 ? [...this.#last] : answering;
-    const names = said.flatMap(([, { report }]) => [
+  #mentioned(results: ReadonlyMap<string, unknown>): ReadonlySet<string> {
+    const answering = [...this.#last].filter(([node]) => results.get(node) === null);
+    const reports = answering.length === 0 ? [...this.#last] : answering;
+    const names = reports.flatMap(([, { report }]) => [
       ...(report.status?.configuration?.members.map(({ name }) => name) ?? []),
       ...(report.status?.nonVoters ?? []),
     ]);
@@ -108,7 +109,7 @@ export class Collector {
   }
 }
 
-const SILENCES: Readonly<Record<string, Silence>> = {
+const FAILURES: Readonly<Record<string, PollFailure>> = {
   noproc: 'no_reporter',
   noconnection: 'disconnected',
   timeout: 'timeout',

@@ -13,19 +13,19 @@ import {
   type SupervisorReport,
 } from '../../../runtime/index.ts';
 import { explainReason, subscribe } from '../../../runtime/internal.ts';
-import type { Happening } from './answers.ts';
+import type { NodeEvent } from './answers.ts';
 import { describeName } from './ids.ts';
 
-const KEPT_MAX = 100;
+const EVENTS_MAX = 100;
 const TEXT_MAX = 300;
 const STACK_MAX = 6;
 /** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
-const OF_COMMANDS = /^quorate-.+-\d+-[\da-f]+@/;
+const CLI_NODE = /^quorate-.+-\d+-[\da-f]+@/;
 
-type Line = Pick<Happening, 'kind' | 'subject' | 'text'> & Partial<Happening>;
+type NewEvent = Pick<NodeEvent, 'kind' | 'subject' | 'text'> & Partial<NodeEvent>;
 
-export class Diary {
-  readonly #kept: Happening[] = [];
+export class EventLog {
+  readonly #events: NodeEvent[] = [];
   readonly #node: LocalNode;
   readonly #now: () => number;
   #number = 0;
@@ -36,31 +36,31 @@ export class Diary {
   }
 
   /** The oldest event comes first. */
-  get lines(): readonly Happening[] {
-    return this.#kept;
+  get events(): readonly NodeEvent[] {
+    return this.#events;
   }
 
-  add({ text, subject, ...line }: Line): void {
+  add({ text, subject, ...line }: NewEvent): void {
     this.#number += 1;
     const blank = { isError: false, stack: [], supervisor: null, child: null, durationMs: null };
     const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
     // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
-    this.#kept.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
-    if (this.#kept.length > KEPT_MAX) this.#kept.shift();
+    this.#events.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
+    if (this.#events.length > EVENTS_MAX) this.#events.shift();
   }
 
   /** Records events until the returned function is called. */
-  begin(): () => void {
+  start(): () => void {
     const stops = [
       subscribe(crashChannel, (report) => this.#onCrash(report)),
       subscribe(supervisorChannel, (report) => this.#onSupervisor(report)),
-      subscribe(longScheduleChannel, (report) => this.#onSlow(report)),
+      subscribe(longScheduleChannel, (report) => this.#onStall(report)),
     ];
     const onUp = (node: string): void => {
-      if (!OF_COMMANDS.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
+      if (!CLI_NODE.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
     };
     const onDown = (node: string, reason: string): void => {
-      if (!OF_COMMANDS.test(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
+      if (!CLI_NODE.test(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
     };
     this.#node.on('nodeup', onUp).on('nodedown', onDown);
     return () => {
@@ -91,21 +91,21 @@ export class Diary {
     this.add({
       kind: 'child',
       subject: registeredName?.name ?? supervisor.toString(),
-      text: `${WORDS[context]}: ${explainReason(reason).text}`,
+      text: `${CONTEXT_TEXT[context]}: ${explainReason(reason).text}`,
       isError: context !== 'child_terminated',
       supervisor: supervisor.toString(),
       child: describeName(child.id),
     });
   }
 
-  #onSlow({ node, thread, durationMs, ended }: LongScheduleReport): void {
+  #onStall({ node, thread, durationMs, ended }: LongScheduleReport): void {
     if (node !== this.#node.name) return;
     const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
     this.add({ kind: 'stall', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
   }
 }
 
-const WORDS: Readonly<Record<SupervisorReport['context'], string>> = {
+const CONTEXT_TEXT: Readonly<Record<SupervisorReport['context'], string>> = {
   child_terminated: 'exited',
   start_error: 'failed to start',
   shutdown: 'exceeded the restart limit',

@@ -4,41 +4,41 @@
  */
 import type { Env } from '../../../runtime/index.ts';
 
-const TIMES_LONGER = 10;
+const TTL_FACTOR = 10;
 
-interface Known {
+interface Entry {
   readonly found: Promise<unknown>;
   /** The time at which the result expires. Infinity while the query is running. */
   untilMs: number;
 }
 
-export class Fresh {
+export class QueryCache {
   readonly #env: Env;
-  readonly #leastMs: number;
-  readonly #known: Map<string, Known> = new Map();
+  readonly #minTtlMs: number;
+  readonly #entries: Map<string, Entry> = new Map();
 
-  constructor(env: Env, leastMs: number) {
+  constructor(env: Env, minTtlMs: number) {
     this.#env = env;
-    this.#leastMs = leastMs;
+    this.#minTtlMs = minTtlMs;
   }
 
   /**
    * The result is kept for `ttlFactor` times the duration of the query. Pass 1 for a query that only waits for other
    * nodes.
    */
-  get<T>(name: string, find: () => Promise<T>, timesLonger: number = TIMES_LONGER): Promise<T> {
+  get<T>(name: string, find: () => Promise<T>, ttlFactor: number = TTL_FACTOR): Promise<T> {
     const now = this.#env.now();
-    for (const [other, { untilMs }] of this.#known) if (untilMs <= now) this.#known.delete(other);
-    const known = this.#known.get(name);
-    if (known !== undefined) return known.found as Promise<T>;
+    for (const [other, { untilMs }] of this.#entries) if (untilMs <= now) this.#entries.delete(other);
+    const cached = this.#entries.get(name);
+    if (cached !== undefined) return cached.found as Promise<T>;
     const found = find();
-    const next: Known = { found, untilMs: Infinity };
-    this.#known.set(name, next);
+    const next: Entry = { found, untilMs: Infinity };
+    this.#entries.set(name, next);
     const onEnd = (): void => {
       const tookMs = this.#env.now() - now;
-      next.untilMs = this.#env.now() + Math.max(this.#leastMs, timesLonger * tookMs);
+      next.untilMs = this.#env.now() + Math.max(this.#minTtlMs, ttlFactor * tookMs);
     };
-    found.then(onEnd, () => this.#known.delete(name));
+    found.then(onEnd, () => this.#entries.delete(name));
     return found;
   }
 }

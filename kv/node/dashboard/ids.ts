@@ -1,7 +1,7 @@
 /** The display name and the id of a key. The id is the encoded key in base64url, so that it can be part of a URL. */
 import { createHash } from 'node:crypto';
 import { nameOf } from '../../../runtime/internal.ts';
-import { accepted, decodeKey, encodeKey } from '../../key.ts';
+import { unwrapChecked, decodeKey, encodeKey } from '../../key.ts';
 import type { Key } from '../../paxos/messages.ts';
 
 /**
@@ -20,7 +20,7 @@ export function describeName(key: unknown): string {
 }
 
 export function keyId(key: unknown): string {
-  const bytes = Buffer.from(accepted('observe', encodeKey(key)), 'latin1');
+  const bytes = Buffer.from(unwrapChecked('observe', encodeKey(key)), 'latin1');
   if (bytes.length <= KEY_BYTES_MAX) return bytes.toString('base64url');
   return TOO_LONG + createHash('sha256').update(bytes).digest('base64url');
 }

@@ -7,53 +7,58 @@ import { logTextOf, runProcess, type LogLine } from '../../../runtime/internal.t
 import type { ProposerMetrics } from '../../bucket/proposer/proposer-server.ts';
 import { CONDITIONS } from '../../membership/log-messages.ts';
 import { isAnswered, type ClusterStatus } from '../../membership/status.ts';
-import type { BucketFigures, Happening, NodeFigures, OperationFigures, PeerFigures, StoreStatus } from './answers.ts';
-import { Diary } from './diary.ts';
-import { serveObserver, type ObserveOptions, type ObserverPage } from './observe.ts';
+import type { BucketReport, NodeEvent, NodeReport, OperationReport, PeerReport, StoreStatus } from './answers.ts';
+import { EventLog } from './diary.ts';
+import { startDashboard, type DashboardOptions, type Dashboard } from './observe.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
 
-export class Observatory {
+export class DashboardService {
   readonly #node: LocalNode;
-  readonly #diary: Diary;
+  readonly #eventLog: EventLog;
   readonly #measure: () => Promise<Measured>;
   readonly #reasons: () => readonly Reason[];
-  readonly #pages: Set<ObserverPage> = new Set();
-  #isOver = false;
+  readonly #dashboards: Set<Dashboard> = new Set();
+  #isStopped = false;
 
   constructor(node: LocalNode, measure: () => Promise<Measured>, reasons: () => readonly Reason[]) {
     this.#node = node;
     this.#measure = measure;
     this.#reasons = reasons;
-    this.#diary = new Diary(node, () => node.scheduler.env.systemTime());
+    this.#eventLog = new EventLog(node, () => node.scheduler.env.systemTime());
   }
 
   start(threads: ReporterArgs['threads']): Promise<void> {
-    const reporter = { threads, diary: this.#diary, report: () => this.#figures() };
+    const reporter = { threads, eventLog: this.#eventLog, report: () => this.#report() };
     return runProcess(this.#node.scheduler, (self) => startReporter(self, reporter));
   }
 
-  async #figures(): Promise<NodeFigures> {
+  async #report(): Promise<NodeReport> {
     const node = this.#node.name;
     const nowAtMs = this.#node.scheduler.env.systemTime();
-    return nodeFigures(await this.#measure(), { node, nowAtMs, reasons: this.#reasons(), events: this.#diary.lines });
+    return nodeReport(await this.#measure(), {
+      node,
+      nowAtMs,
+      reasons: this.#reasons(),
+      events: this.#eventLog.events,
+    });
   }
 
   /** Adds a line of the node's log to the event log. */
   onLog([level, text, fields]: LogLine): void {
     // Quorum changes are skipped, because the dashboard's header shows the quorum.
-    if (!('hasQuorum' in fields)) this.#diary.add({ kind: 'log', subject: '', text, isError: level === 'error' });
+    if (!('hasQuorum' in fields)) this.#eventLog.add({ kind: 'log', subject: '', text, isError: level === 'error' });
   }
 
-  async serve(options: ObserveOptions): Promise<ObserverPage> {
-    const page = await serveObserver(this.#node, () => this.#node.name, options);
-    this.#pages.add(page);
-    if (this.#isOver) await page.stop();
+  async serve(options: DashboardOptions): Promise<Dashboard> {
+    const page = await startDashboard(this.#node, () => this.#node.name, options);
+    this.#dashboards.add(page);
+    if (this.#isStopped) await page.stop();
     return page;
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
-    await Promise.all(Array.from(this.#pages, (page) => page.stop()));
+    this.#isStopped = true;
+    await Promise.all(Array.from(this.#dashboards, (page) => page.stop()));
   }
 }
 
@@ -63,7 +68,7 @@ type MeasuredBucket = ProposerMetrics & { readonly bucket: string };
 export interface Measured {
   readonly cluster: ClusterStatus | null;
   readonly threads: readonly ThreadStats[];
-  readonly peers: readonly PeerFigures[];
+  readonly peers: readonly PeerReport[];
   readonly buckets: readonly MeasuredBucket[];
 }
 
@@ -72,47 +77,47 @@ export interface Reason {
   readonly message: string;
 }
 
-interface Moment {
+interface ReportContext {
   readonly node: string;
   readonly nowAtMs: number;
   /** The node's health reasons: the conditions of the cluster, or why the store cannot report them. */
   readonly reasons: readonly Reason[];
-  readonly events: readonly Happening[];
+  readonly events: readonly NodeEvent[];
 }
 
 /** The kinds of operations that applications request. The other kinds are the store's background work. */
-const ASKED_FOR = ['put', 'read', 'change'] as const;
+const REQUEST_KINDS = ['put', 'read', 'change'] as const;
 /** The successful outcomes. `applied` means that the operation took effect and the key has changed again since. */
 const DONE: readonly string[] = ['ok', 'applied'];
 
-function nodeFigures({ cluster, threads, peers, buckets }: Measured, { reasons, ...moment }: Moment): NodeFigures {
+function nodeReport({ cluster, threads, peers, buckets }: Measured, { reasons, ...moment }: ReportContext): NodeReport {
   return {
     ...moment,
     startedAtMs: moment.nowAtMs - process.uptime() * 1000,
     osProcess: { pid: process.pid, node: process.version },
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
-    buckets: buckets.map(bucketFigures),
+    buckets: buckets.map(bucketReport),
     status: cluster === null ? null : storeStatus(cluster, reasons),
   };
 }
 
-function bucketFigures({ bucket, keys, tombstones, operations }: MeasuredBucket): BucketFigures {
+function bucketReport({ bucket, keys, tombstones, operations }: MeasuredBucket): BucketReport {
   return {
     bucket,
     keys: keys - tombstones,
     tombstones,
-    operations: ASKED_FOR.map((kind) => operationFigures(kind, operations)),
+    operations: REQUEST_KINDS.map((kind) => operationReport(kind, operations)),
   };
 }
 
-function operationFigures(kind: OperationFigures['kind'], operations: ProposerMetrics['operations']): OperationFigures {
+function operationReport(kind: OperationReport['kind'], operations: ProposerMetrics['operations']): OperationReport {
   const all = operations.filter((one) => one.kind === kind);
   const durations: number[] = [];
   for (const one of all) one.durations.forEach((count, i) => (durations[i] = (durations[i] ?? 0) + count));
   const count = all.reduce((sum, one) => sum + one.count, 0);
-  const well = all.reduce((sum, one) => sum + (DONE.includes(one.outcome) ? one.count : 0), 0);
-  return { kind, count, failed: count - well, totalMs: all.reduce((sum, one) => sum + one.totalMs, 0), durations };
+  const succeeded = all.reduce((sum, one) => sum + (DONE.includes(one.outcome) ? one.count : 0), 0);
+  return { kind, count, failed: count - succeeded, totalMs: all.reduce((sum, one) => sum + one.totalMs, 0), durations };
 }
 
 function storeStatus(status: ClusterStatus, reasons: readonly Reason[]): StoreStatus {

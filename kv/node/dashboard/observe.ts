@@ -12,7 +12,7 @@ import { gunzipSync } from 'node:zlib';
 import { hasCode, type LocalNode } from '../../../runtime/index.ts';
 import {
   assertFlags,
-  assertFreeHandles,
+  assertFreeDescriptors,
   assertHost,
   assertKnown,
   BadArgumentError,
@@ -21,12 +21,12 @@ import {
 } from '../../../runtime/internal.ts';
 import { createBoundedServer, listenHttp } from '../../common/http.ts';
 import { StoreError } from '../../errors.ts';
-import { judge, type AccessRules } from './access.ts';
-import { Answers } from './answer.ts';
+import { checkAccess, type AccessRules } from './access.ts';
+import { DashboardApi } from './answer.ts';
 import { importPage } from './imports.ts';
 
 /** The options of `quorate.observe()`. An unknown or invalid option makes it reject with `badarg`. */
-export interface ObserveOptions {
+export interface DashboardOptions {
   /** The TCP port. The default is a free port, which `url` then contains. A port in use rejects with `port_in_use`. */
   readonly port?: number;
   /**
@@ -53,7 +53,7 @@ export interface ObserveOptions {
   readonly signal?: AbortSignal;
 }
 
-const NAMES: Readonly<Record<keyof ObserveOptions, true>> = {
+const NAMES: Readonly<Record<keyof DashboardOptions, true>> = {
   port: true,
   host: true,
   hosts: true,
@@ -64,7 +64,7 @@ const NAMES: Readonly<Record<keyof ObserveOptions, true>> = {
 const TOKEN = /^[\w-]{16,200}$/;
 
 /** @throws `badarg` */
-function assertObserveOptions(options: ObserveOptions): void {
+function assertDashboardOptions(options: DashboardOptions): void {
   const refuse = (text: string): never => {
     throw new BadArgumentError(`observe: ${text}`);
   };
@@ -82,7 +82,7 @@ function assertObserveOptions(options: ObserveOptions): void {
 }
 
 /** A running dashboard server, as returned by `quorate.observe()`. It also stops when its node stops. */
-export interface ObserverPage {
+export interface Dashboard {
   /** The URL to open in a browser. It contains the token, so treat it as a secret. */
   readonly url: string;
   /** Closes all connections and resolves when the port is released. It never rejects, and can be called again. */
@@ -120,28 +120,28 @@ const HEADERS: Readonly<Record<string, string>> = {
  * Starts a dashboard server. `first` returns the node whose view of the cluster is shown by default. Rejects with
  * `badarg`, `port_in_use` or `aborted`.
  */
-export async function serveObserver(
+export async function startDashboard(
   node: LocalNode,
   first: () => string,
-  options: ObserveOptions = {},
-): Promise<ObserverPage> {
-  assertObserveOptions(options);
+  options: DashboardOptions = {},
+): Promise<Dashboard> {
+  assertDashboardOptions(options);
   const { port = 0, host = LOOPBACK, hosts = [], token, actions: mayAct = false, signal } = options;
-  assertWanted(signal);
+  assertNotAborted(signal);
   const secret = token ?? Buffer.from(node.scheduler.env.randomBytes(TOKEN_BYTES)).toString('base64url');
   const rules: AccessRules = {
     token: secret === false ? null : secret,
     hosts: [...hosts, host].map((name) => name.toLowerCase()),
     mayAct,
   };
-  assertFreeHandles('observe');
+  assertFreeDescriptors('observe');
   const { PAGE_FILES } = await importPage();
-  const answers = new Answers(node, first, mayAct);
+  const answers = new DashboardApi(node, first, mayAct);
   const server = await createBoundedServer((request, response) => {
     serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>
       hasCode(error, 'bad_frame')
-        ? answer(response, 400, 'text', 'Invalid key id.\n')
-        : answer(response, 500, 'text', `${String(error)}\n`),
+        ? respond(response, 400, 'text', 'Invalid key id.\n')
+        : respond(response, 500, 'text', `${String(error)}\n`),
     );
   });
   await listenHttp(server, 'observe', { port, host });
@@ -153,64 +153,64 @@ export async function serveObserver(
       server.closeAllConnections();
     });
   if (signal?.aborted === true) await stop();
-  assertWanted(signal);
+  assertNotAborted(signal);
   signal?.addEventListener('abort', stop, { once: true });
   const at = host.includes(':') ? `[${host}]` : host;
-  const url = `http://${EVERYWHERE.has(host) ? LOOPBACK : at}:${actual}/${secret === false ? '' : `${secret}/`}`;
+  const url = `http://${WILDCARD_HOSTS.has(host) ? LOOPBACK : at}:${actual}/${secret === false ? '' : `${secret}/`}`;
   return { url, stop, [Symbol.asyncDispose]: stop };
 }
 
-function assertWanted(signal: AbortSignal | undefined): void {
+function assertNotAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new StoreError('aborted', 'not-applied', 'observe: the signal was aborted');
 }
 
-const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
-interface Served {
+interface ServerContext {
   readonly rules: AccessRules;
-  readonly answers: Answers;
+  readonly answers: DashboardApi;
   readonly files: Readonly<Record<string, string>>;
 }
 
 async function serve(
   request: IncomingMessage,
   response: ServerResponse,
-  { rules, answers, files }: Served,
+  { rules, answers, files }: ServerContext,
 ): Promise<void> {
-  const access = judge(request, rules);
-  if (!access.ok) return answer(response, access.status, 'text', `${access.text}\n`);
+  const access = checkAccess(request, rules);
+  if (!access.ok) return respond(response, access.status, 'text', `${access.text}\n`);
   const { path, query } = access;
   if (request.method === 'POST') {
     const done = path === 'do' ? await answers.act(await readJson(request)) : null;
-    if (done === null) return answer(response, 400, 'text', 'Unknown action.\n');
-    return answer(response, 200, 'json', JSON.stringify(done, plain));
+    if (done === null) return respond(response, 400, 'text', 'Unknown action.\n');
+    return respond(response, 200, 'json', JSON.stringify(done, sanitize));
   }
   const file = files[path === '' ? 'index.html' : path];
   if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
   const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
-  if (found === undefined) return answer(response, 404, 'text', 'Not found.\n');
-  answer(response, 200, 'json', JSON.stringify(await found, plain));
+  if (found === undefined) return respond(response, 404, 'text', 'Not found.\n');
+  respond(response, 200, 'json', JSON.stringify(await found, sanitize));
 }
 
 /**
  * Truncates untrusted strings and escapes control characters, so that a string cannot flood or reorder the page's text.
  */
-function plain(_name: string, value: unknown): unknown {
+function sanitize(_name: string, value: unknown): unknown {
   if (typeof value !== 'string') return value;
   const lines = (value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX)}…` : value).split('\n');
   return lines.map((line) => plainText(line, Infinity)).join('\n');
 }
 
-function answer(response: ServerResponse, status: number, type: string, body: string | Uint8Array): void {
+function respond(response: ServerResponse, status: number, type: string, body: string | Uint8Array): void {
   if (!response.headersSent) response.writeHead(status, { ...HEADERS, 'content-type': TYPES[type] }).end(body);
 }
 
 function sendFile({ headers }: IncomingMessage, response: ServerResponse, path: string, file: string): void {
   const packed = Buffer.from(file, 'base64');
   const type = path.slice(path.lastIndexOf('.') + 1);
-  const isKnown = String(headers['accept-encoding']).includes('gzip');
-  if (isKnown) response.setHeader('content-encoding', 'gzip');
-  answer(response, 200, type, isKnown ? packed : gunzipSync(packed));
+  const acceptsGzip = String(headers['accept-encoding']).includes('gzip');
+  if (acceptsGzip) response.setHeader('content-encoding', 'gzip');
+  respond(response, 200, type, acceptsGzip ? packed : gunzipSync(packed));
 }
 
 /** Resolves to undefined if the body is not JSON or is too long. */

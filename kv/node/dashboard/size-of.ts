@@ -10,11 +10,11 @@ const SLOT_BYTES = 8;
 const SAMPLED_MAX = 8;
 const DEPTH_MAX = 6;
 /** After this many objects have been visited, only one element of each collection is sampled. */
-const SEEN_MANY = 100;
+const MANY_OBJECTS = 100;
 /** Listing the keys of an object with this many fields is slow, so its size is cached for `CACHED_CALLS` calls. */
-const FIELDS_MANY = 10_000;
-const LOOKS = 60;
-const dictionaries: WeakMap<object, { readonly bytes: number; looks: number }> = new WeakMap();
+const MANY_FIELDS = 10_000;
+const CACHED_CALLS = 60;
+const dictionaries: WeakMap<object, { readonly bytes: number; calls: number }> = new WeakMap();
 
 /** Returns the estimate in bytes. An object that is shared with other values counts in full. */
 export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<object> = new Set()): number {
@@ -27,7 +27,7 @@ export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<obje
   // Measuring must not run application code, so proxies are skipped, and getters are not called.
   if (depth === 0 || types.isProxy(value)) return OBJECT_BYTES;
   const inner = (one: unknown): number => sizeOf(one, depth - 1, seen);
-  const most = seen.size < SEEN_MANY ? SAMPLED_MAX : 1;
+  const most = seen.size < MANY_OBJECTS ? SAMPLED_MAX : 1;
   const all = (values: Iterable<unknown>, count: number): number => sampled(values, count, most, inner);
   // A subclass may override the iteration methods, so those of the built-in prototypes are used.
   if (Array.isArray(value)) return OBJECT_BYTES + all(Array.prototype.values.call(value), value.length);
@@ -43,22 +43,22 @@ export function sizeOf(value: unknown, depth: number = DEPTH_MAX, seen: Set<obje
 /** Counts only the values, because objects usually share their field names. */
 function sampledFields(value: object, inner: (one: unknown) => number): number {
   const known = dictionaries.get(value);
-  if (known !== undefined && ++known.looks < LOOKS) return known.bytes;
+  if (known !== undefined && ++known.calls < CACHED_CALLS) return known.bytes;
   const names = Object.keys(value);
   const some = names.slice(0, SAMPLED_MAX).map((name): unknown => Object.getOwnPropertyDescriptor(value, name)?.value);
   const bytes = sampled(some, names.length, SAMPLED_MAX, inner);
-  if (names.length >= FIELDS_MANY) dictionaries.set(value, { bytes, looks: 0 });
+  if (names.length >= MANY_FIELDS) dictionaries.set(value, { bytes, calls: 0 });
   return bytes;
 }
 
 function sampled(values: Iterable<unknown>, count: number, most: number, inner: (one: unknown) => number): number {
-  let [looked, bytes] = [0, 0];
+  let [taken, bytes] = [0, 0];
   for (const value of values) {
     // Sampling continues while all elements have had size 0, because they were already counted elsewhere and are not
     // typical.
-    if (looked === SAMPLED_MAX || (looked >= most && bytes > looked * SLOT_BYTES)) break;
-    looked += 1;
+    if (taken === SAMPLED_MAX || (taken >= most && bytes > taken * SLOT_BYTES)) break;
+    taken += 1;
     bytes += SLOT_BYTES + inner(value);
   }
-  return looked === 0 ? 0 : Math.round((bytes / looked) * count);
+  return taken === 0 ? 0 : Math.round((bytes / taken) * count);
 }

@@ -5,7 +5,7 @@ import { describeName } from './ids.ts';
 import { Supervisor, type ChildInfo } from '../../../supervisors/index.ts';
 import { within } from '../../common/waiting.ts';
 import type { Branch, ObservedProcess } from './answers.ts';
-import { idOf, pidOf, takeCensus } from './census.ts';
+import { idOf, pidOf, queryProcesses } from './census.ts';
 
 const SUPERVISORS_MAX = 500;
 /**
@@ -13,7 +13,7 @@ const SUPERVISORS_MAX = 500;
  */
 const CHILDREN_MAX = 50;
 const LISTED_MAX = 2000;
-const ANSWER_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 interface Children {
   readonly shown: readonly ChildInfo[];
@@ -23,7 +23,7 @@ interface Children {
 
 /** Returns a tree for each supervisor that is not the child of another supervisor on this node. */
 export async function treesOf(self: Self, threads: readonly number[]): Promise<readonly Branch[]> {
-  const { rows: supervisors } = await takeCensus(self, threads, { kind: 'supervisors', most: SUPERVISORS_MAX });
+  const { rows: supervisors } = await queryProcesses(self, threads, { kind: 'supervisors', most: SUPERVISORS_MAX });
   const children = new Map<string, Children | null>();
   const ask = async ({ id }: ObservedProcess): Promise<void> => {
     const pid = pidOf(self.nodeAtom, id);
@@ -64,9 +64,9 @@ function childBranch(
 /** Resolves to the children in start order, or to null if the supervisor does not reply in time. */
 async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null> {
   const { scheduler } = innerOf(self);
-  let asker: Pid | undefined;
+  let caller: Pid | undefined;
   const asked = runProcess(scheduler, async (own): Promise<Children> => {
-    asker = own.pid;
+    caller = own.pid;
     const { specs, active } = await Supervisor.countChildren(supervisor, { self: own });
     const count = Math.max(specs, active);
     if (count > LISTED_MAX) return { all: [], shown: [], more: count };
@@ -76,8 +76,8 @@ async function childrenOf(self: Self, supervisor: Pid): Promise<Children | null>
   return within(
     asked.catch(() => null),
     scheduler.env,
-    ANSWER_MS,
-  ).finally(() => asker && self.exit(asker, Exit.kill));
+    TIMEOUT_MS,
+  ).finally(() => caller && self.exit(caller, Exit.kill));
 }
 
 /** Children on other nodes are skipped, so the tree shows only their pid. */
@@ -90,6 +90,6 @@ async function infosOf(self: Self, pids: readonly Pid[]): Promise<readonly Obser
   }
   const found: ObservedProcess[] = [];
   for (const [thread, counts] of byThread)
-    found.push(...(await takeCensus(self, [thread], { kind: 'some', counts })).rows);
+    found.push(...(await queryProcesses(self, [thread], { kind: 'some', counts })).rows);
   return found;
 }

@@ -5,19 +5,26 @@ import type { ScheduleStatus } from '../../coordination/cron/status.ts';
 import { leader } from '../../coordination/leader.ts';
 import { listLocks, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
 import type { LockKind } from '../../coordination/service/queue.ts';
-import type { Holder, Listed, ObservedLeader, ObservedLock, ObservedSchedule, WorkAnswer } from './answers.ts';
+import type {
+  Holder,
+  Listed,
+  ObservedLeader,
+  ObservedLock,
+  ObservedSchedule,
+  CoordinationResponse,
+} from './answers.ts';
 import { describeName, isTooLong, keyId, keyOfId, NAME_MAX } from './ids.ts';
 
 const LISTED_MAX = 500;
 const WAITERS_MAX = 20;
-const ANSWER_MS = 2500;
+const TIMEOUT_MS = 2500;
 
 /** Returns the items whose name contains `find`. Must be called in a process. */
-export async function observeWork(nowAtMs: number, find: string): Promise<WorkAnswer> {
+export async function observeCoordination(nowAtMs: number, find: string): Promise<CoordinationResponse> {
   const nothing = { total: 0, shown: [] };
   const none = { nowAtMs, waiting: 0, locks: nothing, singletons: nothing, leaders: nothing, schedules: nothing };
-  const list = (kind: LockKind): Promise<LockStatus[]> => listLocks(kind, { timeoutMs: ANSWER_MS });
-  const fits = fitting(find);
+  const list = (kind: LockKind): Promise<LockStatus[]> => listLocks(kind, { timeoutMs: TIMEOUT_MS });
+  const fits = matcher(find);
   const observed = (all: readonly LockStatus[]): ObservedLock[] =>
     all.map((status) => observedLock(status, describeName(status.key))).filter(({ name }) => fits(name));
   try {
@@ -51,7 +58,7 @@ export function listed<T>(all: readonly T[], order: (a: T, b: T) => number, most
   return { total: all.length, shown: [...all].sort(order).slice(0, most) };
 }
 
-export function fitting(find: string): (name: string) => boolean {
+export function matcher(find: string): (name: string) => boolean {
   const wanted = find.toLowerCase();
   return (name) => wanted === '' || name.toLowerCase().includes(wanted);
 }
@@ -71,7 +78,7 @@ function holderOf({ node, pid, sinceMs, token, permits }: LockRequestStatus): Ho
 }
 
 async function withValue(lock: ObservedLock): Promise<ObservedLeader> {
-  const current = isTooLong(lock.id) ? null : await leader.current(keyOfId(lock.id), { timeoutMs: ANSWER_MS });
+  const current = isTooLong(lock.id) ? null : await leader.current(keyOfId(lock.id), { timeoutMs: TIMEOUT_MS });
   return { ...lock, value: current && describeValue(current.value, NAME_MAX) };
 }
 

@@ -49,7 +49,7 @@ export interface KeysPage {
 /**
  * The facts about leases that a request has fetched so far. A change function is synchronous, so it cannot fetch them.
  */
-interface Knowledge {
+interface LeaseFacts {
   readonly isLive: Map<string, boolean>;
   ownLease: string | null;
 }
@@ -83,7 +83,7 @@ export class ExternalKeys {
 
   /** Rejects with a `StoreError`. */
   async apply(request: KeyRequest): Promise<Applied> {
-    const known: Knowledge = { isLive: new Map(), ownLease: null };
+    const known: LeaseFacts = { isLive: new Map(), ownLease: null };
     const leftMs = (): number => Math.max(0, request.deadlineMs - this.#env.now());
     for (;;) {
       const { step, current } = await this.#runOnce(request, known, leftMs());
@@ -126,7 +126,7 @@ export class ExternalKeys {
 
   async #runOnce(
     request: KeyRequest,
-    known: Knowledge,
+    known: LeaseFacts,
     timeoutMs: number,
   ): Promise<{ step: Step; current: Versioned | null }> {
     const { backend } = this.#store;
@@ -142,7 +142,7 @@ export class ExternalKeys {
     return { step: steps.findLast(({ next }) => next === (isWritten ? current?.value : KEEP)) as Step, current };
   }
 
-  #step({ change, exited }: KeyRequest, found: Versioned | null, known: Knowledge): Step {
+  #step({ change, exited }: KeyRequest, found: Versioned | null, known: LeaseFacts): Step {
     const { cell = null, lease = null } = found === null ? {} : decodeCell(found);
     const systemMs = this.#env.systemTime();
     if (cell?.live === true) {

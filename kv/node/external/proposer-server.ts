@@ -19,14 +19,14 @@ import { asStoreError } from '../../errors.ts';
 import { readChange, type Change } from '../../paxos/change.ts';
 import type { Key } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
-import { takeOrDrop } from '../../common/cast.ts';
+import { handleOrDrop } from '../../common/cast.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
-import { isText, orNull, union, type Shape } from '../../common/shape.ts';
+import { isString, orNull, union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { sizeOf } from '../../bucket/admission.ts';
 import type { BucketContext } from '../../bucket/context.ts';
-import type { Heads, PageRequest } from '../../bucket/external.ts';
-import { headOf } from '../../bucket/listing.ts';
+import type { CellPage, PageRequest } from '../../bucket/external.ts';
+import { withoutValue } from '../../bucket/listing.ts';
 import { ClientService } from '../../bucket/proposer/client-service.ts';
 import { OperationCounts } from '../../bucket/proposer/operation-counts.ts';
 import type { ProposerCall } from '../../bucket/proposer/proposer-server.ts';
@@ -45,18 +45,18 @@ export interface ProposerArgs {
 type ExternalCall =
   | ProposerCall
   /** The reply is null if the backend is unavailable. */
-  | Call<PageRequest, Heads | null>;
+  | Call<PageRequest, CellPage | null>;
 
 const isAnyDown = isDown();
 
 export class ExternalProposerServer extends StoreServer<null, ExternalCall, never, ProposerArgs> {
-  protected override readonly asks: Shape = union({
+  protected override readonly callShape: Shape = union({
     ready: {},
     view: {},
     metrics: {},
-    page: { selector: orNull(isSelector), cursor: isText },
+    page: { selector: orNull(isSelector), cursor: isString },
   });
-  protected override readonly tells: Shape = () => false;
+  protected override readonly castShape: Shape = () => false;
   readonly #counts = new OperationCounts();
   readonly #cancelled = new WeakSet<Operation>();
   #shared!: BucketContext;
@@ -115,7 +115,7 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
 
   override handleInfo(message: unknown): CastResult<null> {
     if (isAnyDown(message)) return this.#onDown(message);
-    takeOrDrop(this.self, this.#shared.bucket, () => {
+    handleOrDrop(this.self, this.#shared.bucket, () => {
       if (isRunTerm(message)) this.#clients.onRun(message[1], message[2]);
       else if (isCancelTerm(message)) this.#clients.onCancel(message[1], message[2]);
     });
@@ -168,10 +168,10 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
     return hasRun || isWritten ? { kind: 'ok', result, cell } : { kind: 'no_quorum' };
   }
 
-  async #page(selector: Selector | null, cursor: string): Promise<Heads | null> {
+  async #page(selector: Selector | null, cursor: string): Promise<CellPage | null> {
     this.#followIfWatched();
     const page = await this.#keys.page(selector, cursor).catch((error: unknown) => (asStoreError(error), null));
-    return page && { cells: page.cells.map(([key, { cell }]) => [key, headOf(cell)]), cursor: page.cursor };
+    return page && { cells: page.cells.map(([key, { cell }]) => [key, withoutValue(cell)]), cursor: page.cursor };
   }
 
   /** A watch reads or lists after it has subscribed to the learner, so it misses no change if the hints start here. */
@@ -190,7 +190,7 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
     if (hint === null) return learner.gap('restarted');
     const key = fromRegisterKey(this.#keys.prefix, hint.key);
     if (!learner.isSelected(key)) return;
-    if (hint.value === null) learner.forgotten(key);
+    if (hint.value === null) learner.onPurged(key);
     else if (hint.value !== undefined) this.#onLearned(key, decodeCell(hint));
     else void this.#expiry.refresh(key).then((stored) => stored && this.#onLearned(key, stored));
   };

@@ -7,7 +7,7 @@ import { askService } from '../../membership/ask.ts';
 import { ClusterServer } from '../../membership/cluster-server.ts';
 import type { RequestAnswer } from '../../membership/state.ts';
 import { CLUSTER } from '../../common/cast.ts';
-import { isText, isWait, union, type Shape } from '../../common/shape.ts';
+import { isString, isDuration, union, type Shape } from '../../common/shape.ts';
 
 type Operation = 'addRedisServer' | 'removeRedisServer';
 
@@ -17,7 +17,7 @@ export type RedisCall = Call<
   string[] | NonNullable<RequestAnswer>
 >;
 
-const FIELDS = { url: isText, timeoutMs: isWait };
+const FIELDS = { url: isString, timeoutMs: isDuration };
 export const isRedisCall: Shape = union({ addRedisServer: FIELDS, removeRedisServer: FIELDS });
 
 export async function changeRedisServers(

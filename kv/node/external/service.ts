@@ -87,8 +87,8 @@ const COOKIE_KEY = registerKey('cookie', '$node', 'cookie', 'default');
 const isAnyDown = isDown();
 
 export class ExternalService extends StoreServer<null, ServiceCall, ClusterCast, ExternalArgs> {
-  protected override readonly asks: Shape = (call) => isClusterCall(call) || isRedisCall(call);
-  protected override readonly tells: Shape = isClusterCast;
+  protected override readonly callShape: Shape = (call) => isClusterCall(call) || isRedisCall(call);
+  protected override readonly castShape: Shape = isClusterCast;
   #args!: ExternalArgs;
   #at!: Scheduler;
   #subscribers!: Subscribers;

@@ -2,7 +2,7 @@
 import { networkInterfaces } from 'node:os';
 import type { NodeOptions } from '../../../runtime/index.ts';
 import {
-  EVERYWHERE,
+  WILDCARD_HOSTS,
   hostOf,
   invalidArgument,
   isLoopback,
@@ -79,7 +79,7 @@ async function addressOf({ name, listen }: QuorateOptions): Promise<NodeOptions 
     });
   }
   const { host = '0.0.0.0', port } = Object(listen) as NonNullable<typeof listen>;
-  const advertised = EVERYWHERE.includes(host) ? ownAddress(host === '::' ? 'IPv6' : 'IPv4') : host;
+  const advertised = WILDCARD_HOSTS.includes(host) ? ownAddress(host === '::' ? 'IPv6' : 'IPv4') : host;
   const tag = isLoopback(advertised) ? machineTag() : undefined;
   const named = name ?? (await uniqueName(advertised, port, tag));
   return { name: named, listen: port ? { ...listen, host } : { host } };

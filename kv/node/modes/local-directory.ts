@@ -2,7 +2,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { readdir, writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, sep } from 'node:path';
-import { makeFolder, realEnv } from '../../../runtime/internal.ts';
+import { makeDirectory, realEnv } from '../../../runtime/internal.ts';
 import { ensureCookie } from '../../storage/cookie-file.ts';
 import { unusable } from '../../storage/error-messages.ts';
 import { withTimeout } from '../../storage/timeout.ts';
@@ -30,7 +30,7 @@ function packageOf(path: string): string | null {
 /** Creates the directory if it is missing, and resolves to its cookie. Rejects with `state_unusable`. */
 export function prepareDirectory(path: string): Promise<string> {
   const prepare = async (): Promise<string> => {
-    await makeFolder(path);
+    await makeDirectory(path);
     // A directory that has other files may be one that the application wants to commit.
     if ((await readdir(path)).length === 0) await writeFile(join(path, '.gitignore'), '*\n');
     return ensureCookie(path);

@@ -7,7 +7,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import type { NodeOptions } from '../../../runtime/index.ts';
 import {
   addressInName,
-  EVERYWHERE,
+  WILDCARD_HOSTS,
   hostOf,
   isLoopback,
   nameOfAddress,
@@ -61,7 +61,7 @@ interface Entry {
   readonly addresses: readonly string[];
 }
 
-interface Question {
+interface NameQuery {
   readonly peers: readonly string[] | Finder;
   readonly listen: NonNullable<NodeOptions['listen']>;
   /** The port of a node that is not among the peers. By default it is the port of the first peer. */
@@ -73,27 +73,27 @@ interface Question {
  * not among the peers gets a name from its address. Rejects with `badarg`.
  */
 export async function ownNames(
-  question: Question,
+  query: NameQuery,
   host: Host = thisHost,
   waitMs: number = DNS_WAIT_MS,
 ): Promise<string[]> {
-  const { peers } = question;
+  const { peers } = query;
   // A lookup of host names may add this node later, under a name that cannot be derived from its address.
   const isFinal = ({ name, addresses }: Entry): boolean =>
     typeof peers === 'function' ? isIP(hostOf(name)) !== 0 : addresses.length > 0;
   for (const untilMs = realEnv.now() + waitMs; ; await sleep(realEnv, RETRY_MS)) {
     const { entries, failure } = await resolvePeers(peers, host);
-    const own = ownEntries(entries, question, host);
+    const own = ownEntries(entries, query, host);
     if (own.length > 0) return own.map(({ name }) => name);
     if ((entries.length === 0 || !entries.every(isFinal)) && realEnv.now() < untilMs) continue;
-    const address = await ownAddress(entries, question, host);
+    const address = await ownAddress(entries, query, host);
     if (address === undefined) throw nodeError('own_name_unknown', { why: failure });
-    const port = question.port ?? addressInName(entries[0]?.name ?? '')?.port ?? DEFAULT_PORT;
+    const port = query.port ?? addressInName(entries[0]?.name ?? '')?.port ?? DEFAULT_PORT;
     return [nameOfAddress({ host: address, port })];
   }
 }
 
-async function resolvePeers(peers: Question['peers'], host: Host): Promise<{ entries: Entry[]; failure: string }> {
+async function resolvePeers(peers: NameQuery['peers'], host: Host): Promise<{ entries: Entry[]; failure: string }> {
   const resolve = async (name: string): Promise<Entry> => ({
     name,
     addresses: await host.resolve(hostOf(name)).catch(() => []),
@@ -107,7 +107,7 @@ async function resolvePeers(peers: Question['peers'], host: Host): Promise<{ ent
   }
 }
 
-function ownEntries(entries: readonly Entry[], { listen }: Question, host: Host): Entry[] {
+function ownEntries(entries: readonly Entry[], { listen }: NameQuery, host: Host): Entry[] {
   const bound = boundAddress(listen);
   const isLocal = (address: string): boolean =>
     bound === undefined ? isLoopback(address) || host.addresses().includes(address) : address === bound;
@@ -123,16 +123,16 @@ function ownEntries(entries: readonly Entry[], { listen }: Question, host: Host)
   throw nodeError('own_name_unknown', { why: `several peers have the host name ${host.name()}` });
 }
 
-async function ownAddress(entries: readonly Entry[], question: Question, host: Host): Promise<string | undefined> {
-  const bound = boundAddress(question.listen);
+async function ownAddress(entries: readonly Entry[], query: NameQuery, host: Host): Promise<string | undefined> {
+  const bound = boundAddress(query.listen);
   if (bound !== undefined) return bound;
   const peer = preferIPv4(entries.flatMap(({ addresses }) => addresses))[0];
   if (peer !== undefined) return host.routeTo(peer).catch(() => undefined);
   // The first nodes of a cluster can start before the lookup knows any of them.
   const own = preferIPv4(host.addresses());
-  return typeof question.peers === 'function' && own.length === 1 ? own[0] : undefined;
+  return typeof query.peers === 'function' && own.length === 1 ? own[0] : undefined;
 }
 
-function boundAddress({ host = '' }: Question['listen']): string | undefined {
-  return isIP(host) === 0 || EVERYWHERE.includes(host) ? undefined : host;
+function boundAddress({ host = '' }: NameQuery['listen']): string | undefined {
+  return isIP(host) === 0 || WILDCARD_HOSTS.includes(host) ? undefined : host;
 }

@@ -74,7 +74,7 @@ export class Block {
   }
 
   /** Whether the record was live at that moment, or is live now. */
-  isThere(at: number, moment: number = NEVER): boolean {
+  isLive(at: number, moment: number = NEVER): boolean {
     return (this.#words[at + END_AT] as number) >= moment;
   }
 
@@ -150,7 +150,7 @@ export class Cursor {
       const { block, used, moment } = this.#all[this.#number] as Frozen;
       this.block = block;
       do this.at = this.at < 0 ? 0 : block.next(this.at);
-      while (this.at < used && !block.isThere(this.at, moment));
+      while (this.at < used && !block.isLive(this.at, moment));
       if (this.at < used) return true;
     }
     return false;

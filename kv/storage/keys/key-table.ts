@@ -241,15 +241,15 @@ export class KeyTable implements Entries {
 
 const tombstonesIn = ({ cell }: Entry): number => (cell?.live === true ? 0 : 1);
 
-function copyOf({ promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen }: Entry): Entry {
-  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, floorBefore, seen };
+function copyOf({ promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen }: Entry): Entry {
+  return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen };
 }
 
 /** Comparing identities is enough, because the fields of an entry are replaced and never mutated. */
 function isSame(a: Entry, b: Entry): boolean {
   const isAccepted = a.acceptedAt === b.acceptedAt && a.fast === b.fast && a.cell === b.cell;
   const isKnown = a.chosen === b.chosen && a.acceptedEpoch === b.acceptedEpoch && a.seen === b.seen;
-  return isAccepted && isKnown && a.promised === b.promised && a.floorBefore === b.floorBefore;
+  return isAccepted && isKnown && a.promised === b.promised && a.lowWaterBefore === b.lowWaterBefore;
 }
 
 /** Multiplicative hashing (Knuth, 6.4), because the hashes of similar keys differ in only a few bits. */

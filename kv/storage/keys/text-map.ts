@@ -59,7 +59,7 @@ export class TextMap {
   set(key: string, value: Written, isMarked = false): void {
     const hash = hashOf(key);
     const slot = this.#find(key, hash);
-    const at = this.#withRoom(Block.wordsFor(key.length, value.position)).add(hash, key, value, isMarked);
+    const at = this.#blockWithSpace(Block.wordsFor(key.length, value.position)).add(hash, key, value, isMarked);
     const address = this.#open * BLOCK_WORDS + at;
     if (slot >= 0) {
       this.#end((this.#slots[slot] as number) - 1);
@@ -129,7 +129,7 @@ export class TextMap {
     }
   }
 
-  #withRoom(words: number): Block {
+  #blockWithSpace(words: number): Block {
     const open = this.#open < 0 ? undefined : this.#blocks[this.#open];
     if (open !== undefined && open.used + words <= open.length) return open;
     // A few keys that change constantly also fill blocks, and must not make them grow.
@@ -159,7 +159,7 @@ export class TextMap {
     for (let number = this.#spent.pop(); number !== undefined; number = this.#spent.pop()) {
       const block = this.#blocks[number] as Block;
       for (let at = 0; at < block.used; at = block.next(at))
-        if (block.isThere(at)) this.#move(block, number * BLOCK_WORDS + at);
+        if (block.isLive(at)) this.#move(block, number * BLOCK_WORDS + at);
       this.#blocks[number] = undefined;
       this.#free.push(number);
     }
@@ -170,7 +170,7 @@ export class TextMap {
     const mask = this.#slots.length - 2;
     let slot = from.hash(at) & mask;
     while (this.#slots[slot] !== address + 1) slot = (slot + 2) & mask;
-    const to = this.#withRoom(from.next(at) - at).take(from, at);
+    const to = this.#blockWithSpace(from.next(at) - at).take(from, at);
     this.#slots[slot] = this.#open * BLOCK_WORDS + to + 1;
   }
 }

@@ -93,7 +93,7 @@ export function ballotOf(round: number, proposer: number): Ballot {
  * ```
  */
 export function prepare(acceptor: Acceptor, key: unknown, ballot: Ballot): Promised | Nack {
-  return ask(acceptor, { kind: 'prepare', epoch: ballot.epoch, key: encoded(key), ballot, fast: null }) as
+  return sendRequest(acceptor, { kind: 'prepare', epoch: ballot.epoch, key: encoded(key), ballot, fast: null }) as
     Promised | Nack;
 }
 
@@ -107,7 +107,7 @@ export function prepare(acceptor: Acceptor, key: unknown, ballot: Ballot): Promi
  */
 export function accept(acceptor: Acceptor, key: unknown, ballot: Ballot, value: unknown): Accepted | Nack {
   const cell = makeCell({ live: true, value, bind: null }, null, ballot);
-  return ask(acceptor, { kind: 'accept', epoch: ballot.epoch, key: encoded(key), ballot, cell, next: null }) as
+  return sendRequest(acceptor, { kind: 'accept', epoch: ballot.epoch, key: encoded(key), ballot, cell, next: null }) as
     Accepted | Nack;
 }
 
@@ -119,16 +119,16 @@ export function accept(acceptor: Acceptor, key: unknown, ballot: Ballot, value: 
  * ```
  */
 export function phase1(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot): Phase1Result {
-  return judgePromises(
+  return phase1Result(
     acceptors.map((acceptor) => prepare(acceptor, key, ballot)),
-    seatsOf(acceptors),
+    groupSizeOf(acceptors),
   );
 }
 
 /** Computes the result of phase 1 from the replies to a Prepare. */
-export function judgePromises(replies: readonly (Promised | Nack)[], seats: number): Phase1Result {
+export function phase1Result(replies: readonly (Promised | Nack)[], groupSize: number): Phase1Result {
   const promises = replies.filter((reply) => reply.kind === 'promise');
-  if (promises.length < quorumSize(seats)) return notEnough(replies);
+  if (promises.length < quorumSize(groupSize)) return notEnough(replies);
   const cell = choice(promises)?.cell ?? null;
   return { ok: true, found: cell?.live === true ? { value: cell.value } : null };
 }
@@ -141,16 +141,16 @@ export function judgePromises(replies: readonly (Promised | Nack)[], seats: numb
  * ```
  */
 export function phase2(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot, value: unknown): Phase2Result {
-  return judgeAccepts(
+  return phase2Result(
     acceptors.map((acceptor) => accept(acceptor, key, ballot, value)),
-    seatsOf(acceptors),
+    groupSizeOf(acceptors),
   );
 }
 
 /** Computes the result of phase 2 from the replies to an Accept. */
-export function judgeAccepts(replies: readonly (Accepted | Nack)[], seats: number): Phase2Result {
+export function phase2Result(replies: readonly (Accepted | Nack)[], groupSize: number): Phase2Result {
   const count = replies.filter(({ kind }) => kind === 'accepted').length;
-  return count >= quorumSize(seats) ? { ok: true } : notEnough(replies);
+  return count >= quorumSize(groupSize) ? { ok: true } : notEnough(replies);
 }
 
 /** The result of a Paxos run. */
@@ -172,7 +172,7 @@ export interface Chosen {
  * ```
  */
 export function runPaxos(acceptors: readonly Acceptor[], key: unknown, ballot: Ballot, value: unknown): Chosen | null {
-  if (acceptors.length < quorumSize(seatsOf(acceptors))) return null;
+  if (acceptors.length < quorumSize(groupSizeOf(acceptors))) return null;
   for (let own = ballot; ;) {
     const first = phase1(acceptors, key, own);
     const chosen = first.ok && first.found !== null ? first.found.value : value;
@@ -216,7 +216,7 @@ export function entryStatus(entry: Pick<Entry, 'acceptedAt' | 'fast' | 'cell' | 
   return chosen ? { kind: 'committed', ballot, value } : { kind: 'accepted', ballot, fast, value };
 }
 
-function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
+function sendRequest(acceptor: Acceptor, request: RegisterRequest): unknown {
   const effects: AcceptorEffect[] = [];
   stepAcceptor(acceptor, request, effects);
   for (const effect of effects) {
@@ -226,7 +226,7 @@ function ask(acceptor: Acceptor, request: RegisterRequest): unknown {
 }
 
 /** The number of acceptors that were started together. */
-export function seatsOf([first]: readonly Acceptor[]): number {
+export function groupSizeOf([first]: readonly Acceptor[]): number {
   return first?.config?.size ?? Infinity;
 }
 

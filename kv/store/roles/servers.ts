@@ -7,11 +7,11 @@ import { decodeTerm, encodeTerm, FrameParser } from '../../../runtime/internal.t
 import { VALUE_BYTES_MAX } from '../../key.ts';
 import type { Accepted, Ballot, Nack, Promised } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
-import { accept, judgeAccepts, judgePromises, prepare, seatsOf, startAcceptors } from './roles.ts';
+import { accept, phase2Result, phase1Result, prepare, groupSizeOf, startAcceptors } from './roles.ts';
 import type { Acceptor, Chosen } from './roles.ts';
 
 const FRAMING = { lengthBytes: 4, frameBytesMax: 2 * VALUE_BYTES_MAX } as const;
-const ANSWER_MS = 2000;
+const REPLY_TIMEOUT_MS = 2000;
 
 /** An acceptor that listens on a TCP port. */
 export interface ServedAcceptor {
@@ -29,15 +29,15 @@ export interface AcceptorAddress {
   readonly host?: string;
 }
 
-interface Ask {
+interface RoleRequest {
   readonly what: 'prepare' | 'accept';
   readonly key: unknown;
   readonly ballot: Ballot;
   readonly value: unknown;
 }
 
-interface Answer {
-  readonly seats: number;
+interface RoleReply {
+  readonly groupSize: number;
   readonly reply: Promised | Accepted | Nack;
 }
 
@@ -71,11 +71,11 @@ function serve(acceptor: Acceptor, port: number): Promise<ServedAcceptor> {
     socket.on('close', () => sockets.delete(socket)).on('error', () => undefined);
     const answer = (frame: Uint8Array): void => {
       if (socket.writableLength > FRAMING.frameBytesMax) throw new RangeError('the client is not reading its replies');
-      const { what, key, ballot, value } = decodeTerm(frame) as Ask;
+      const { what, key, ballot, value } = decodeTerm(frame) as RoleRequest;
       const reply = what === 'prepare' ? prepare(acceptor, key, ballot) : accept(acceptor, key, ballot, value);
-      socket.write(framed({ seats: seatsOf([acceptor]), reply }));
+      socket.write(framed({ groupSize: groupSizeOf([acceptor]), reply }));
     };
-    takeFrames(socket, answer);
+    readFrames(socket, answer);
   });
   return new Promise((resolve, reject) => {
     server.once('error', reject);
@@ -105,48 +105,52 @@ export async function runPaxosOn(
   value: unknown,
 ): Promise<Chosen | null> {
   for (let own = ballot; ;) {
-    const promised = await askAll<Promised>(servers, { what: 'prepare', key, ballot: own, value: null });
+    const promised = await requestAll<Promised>(servers, { what: 'prepare', key, ballot: own, value: null });
     if (promised === null) return null;
-    const first = judgePromises(promised.replies, promised.seats);
+    const first = phase1Result(promised.replies, promised.groupSize);
     const chosen = first.ok && first.found !== null ? first.found.value : value;
     if (first.ok && chosen === null) return { value: null, ballot: own };
     const accepted = first.ok
-      ? await askAll<Accepted>(servers, { what: 'accept', key, ballot: own, value: chosen })
+      ? await requestAll<Accepted>(servers, { what: 'accept', key, ballot: own, value: chosen })
       : null;
     if (first.ok && accepted === null) return null;
-    const second = accepted === null ? first : judgeAccepts(accepted.replies, accepted.seats);
+    const second = accepted === null ? first : phase2Result(accepted.replies, accepted.groupSize);
     if (second.ok) return { value: chosen, ballot: own };
     own = { ...own, round: second.highest.round + 1 };
   }
 }
 
 /** Sends a request to all servers. Resolves to their replies, or to null if fewer than a quorum answer. */
-async function askAll<T extends Promised | Accepted>(
+async function requestAll<T extends Promised | Accepted>(
   servers: readonly AcceptorAddress[],
-  ask: Ask,
-): Promise<{ readonly seats: number; readonly replies: readonly (T | Nack)[] } | null> {
-  const answers = (await Promise.all(servers.map((server) => askOne(server, ask)))).filter((one) => one !== null);
-  const seats = answers[0]?.seats ?? Infinity;
-  return answers.length < quorumSize(seats) ? null : { seats, replies: answers.map(({ reply }) => reply as T | Nack) };
+  request: RoleRequest,
+): Promise<{ readonly groupSize: number; readonly replies: readonly (T | Nack)[] } | null> {
+  const answers = (await Promise.all(servers.map((server) => requestOne(server, request)))).filter(
+    (one) => one !== null,
+  );
+  const groupSize = answers[0]?.groupSize ?? Infinity;
+  return answers.length < quorumSize(groupSize)
+    ? null
+    : { groupSize, replies: answers.map(({ reply }) => reply as T | Nack) };
 }
 
 /** Resolves to null if the server does not answer. */
-function askOne({ host = '127.0.0.1', port }: AcceptorAddress, ask: Ask): Promise<Answer | null> {
+function requestOne({ host = '127.0.0.1', port }: AcceptorAddress, request: RoleRequest): Promise<RoleReply | null> {
   return new Promise((resolve) => {
     const socket = connect(port, host);
-    const end = (answer: Answer | null): void => {
+    const end = (answer: RoleReply | null): void => {
       socket.destroy();
       resolve(answer);
     };
-    socket.setTimeout(ANSWER_MS, () => end(null));
+    socket.setTimeout(REPLY_TIMEOUT_MS, () => end(null));
     socket.on('error', () => end(null)).on('close', () => end(null));
-    takeFrames(socket, (frame) => end(decodeTerm(frame) as Answer));
-    socket.write(framed(ask));
+    readFrames(socket, (frame) => end(decodeTerm(frame) as RoleReply));
+    socket.write(framed(request));
   });
 }
 
 /** Passes each frame to `take`. A malformed frame, or an error in `take`, closes the connection. */
-function takeFrames(socket: Socket, take: (frame: Uint8Array) => void): void {
+function readFrames(socket: Socket, take: (frame: Uint8Array) => void): void {
   const parser = new FrameParser(FRAMING);
   socket.on('data', (chunk) => {
     try {
@@ -158,7 +162,7 @@ function takeFrames(socket: Socket, take: (frame: Uint8Array) => void): void {
   });
 }
 
-function framed(term: Ask | Answer): Uint8Array {
+function framed(term: RoleRequest | RoleReply): Uint8Array {
   const bytes = encodeTerm(term);
   const head = Buffer.alloc(4);
   head.writeUInt32BE(bytes.length);

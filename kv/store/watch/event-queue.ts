@@ -2,9 +2,9 @@
  * A bounded queue between a watcher process and the `for await` loop that reads its events. The watcher waits while the
  * queue is full.
  */
-import { UNTAKEN_BYTES_MAX } from '../../bucket/learner/learner.ts';
+import { UNREAD_BYTES_MAX } from '../../bucket/learner/learner.ts';
 
-interface Taker<T> {
+interface Reader<T> {
   readonly resolve: (result: IteratorResult<T, undefined>) => void;
   readonly reject: (error: Error) => void;
 }
@@ -13,8 +13,8 @@ export class EventQueue<T> {
   readonly #eventsMax: number;
   readonly #events: { readonly event: T; readonly bytes: number }[] = [];
   #bytes = 0;
-  readonly #takers: Taker<T>[] = [];
-  #hasSpace: (() => void) | null = null;
+  readonly #readers: Reader<T>[] = [];
+  #onSpace: (() => void) | null = null;
   #error: Error | null = null;
   isEnded = false;
 
@@ -23,7 +23,7 @@ export class EventQueue<T> {
   }
 
   get #isFull(): boolean {
-    return this.#events.length >= this.#eventsMax || this.#bytes >= UNTAKEN_BYTES_MAX;
+    return this.#events.length >= this.#eventsMax || this.#bytes >= UNREAD_BYTES_MAX;
   }
 
   /**
@@ -32,13 +32,13 @@ export class EventQueue<T> {
    */
   push(event: T, bytes = 0): Promise<void> | undefined {
     if (this.isEnded) return undefined;
-    const taker = this.#takers.shift();
-    if (taker === undefined) {
+    const reader = this.#readers.shift();
+    if (reader === undefined) {
       this.#events.push({ event, bytes });
       this.#bytes += bytes;
-    } else taker.resolve({ done: false, value: event });
+    } else reader.resolve({ done: false, value: event });
     if (!this.#isFull) return undefined;
-    return new Promise((resolve) => (this.#hasSpace = resolve));
+    return new Promise((resolve) => (this.#onSpace = resolve));
   }
 
   take(): Promise<IteratorResult<T, undefined>> {
@@ -46,8 +46,8 @@ export class EventQueue<T> {
     if (first !== undefined) {
       this.#bytes -= first.bytes;
       if (!this.#isFull) {
-        this.#hasSpace?.();
-        this.#hasSpace = null;
+        this.#onSpace?.();
+        this.#onSpace = null;
       }
       return Promise.resolve({ done: false, value: first.event });
     }
@@ -55,7 +55,7 @@ export class EventQueue<T> {
     this.#error = null;
     if (error !== null) return Promise.reject(error);
     if (this.isEnded) return Promise.resolve({ done: true, value: undefined });
-    return new Promise((resolve, reject) => this.#takers.push({ resolve, reject }));
+    return new Promise((resolve, reject) => this.#readers.push({ resolve, reject }));
   }
 
   /** Ends the queue. Without an error, buffered events are discarded. With an error, the reader receives them first. */
@@ -63,13 +63,13 @@ export class EventQueue<T> {
     if (this.isEnded) return;
     this.isEnded = true;
     if (error === null) this.#events.length = 0;
-    this.#hasSpace?.();
-    const first = this.#takers.shift();
+    this.#onSpace?.();
+    const first = this.#readers.shift();
     if (first !== undefined && error !== null) first.reject(error);
     else {
       this.#error = error;
       first?.resolve({ done: true, value: undefined });
     }
-    for (const taker of this.#takers.splice(0)) taker.resolve({ done: true, value: undefined });
+    for (const reader of this.#readers.splice(0)) reader.resolve({ done: true, value: undefined });
   }
 }

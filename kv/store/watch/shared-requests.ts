@@ -16,15 +16,15 @@ const inFlight: WeakMap<object, Map<string, Waiting>> = new WeakMap();
 /** Rejects with `aborted` or with the error of its own `request`, but never with the error of another caller. */
 export async function shareRequest<T>(
   thread: object,
-  question: string,
+  requestKey: string,
   signal: AbortSignal,
-  ask: () => Promise<T>,
+  request: () => Promise<T>,
 ): Promise<T> {
-  const questions = inFlight.get(thread) ?? new KeyMap<Waiting>();
-  inFlight.set(thread, questions);
+  const requests = inFlight.get(thread) ?? new KeyMap<Waiting>();
+  inFlight.set(thread, requests);
   for (let isFresh = false; !signal.aborted; isFresh = true) {
-    const waiting = questions.get(question);
-    if (waiting === undefined) return requestForAll(questions, question, signal, ask);
+    const waiting = requests.get(requestKey);
+    if (waiting === undefined) return requestForAll(requests, requestKey, signal, request);
     const answer = await awaitAnswer(waiting, signal);
     if (isFresh && answer !== null) return answer.value as T;
   }
@@ -32,32 +32,32 @@ export async function shareRequest<T>(
 }
 
 async function requestForAll<T>(
-  questions: Map<string, Waiting>,
-  question: string,
+  requests: Map<string, Waiting>,
+  requestKey: string,
   signal: AbortSignal,
-  ask: () => Promise<T>,
+  request: () => Promise<T>,
 ): Promise<T> {
   const waiting: Waiting = new Set();
-  questions.set(question, waiting);
+  requests.set(requestKey, waiting);
   let answer: Answer = null;
   try {
-    const value = await ask();
+    const value = await request();
     if (!signal.aborted) answer = { value };
     return value;
   } finally {
-    questions.delete(question);
-    for (const give of waiting) give(answer);
+    requests.delete(requestKey);
+    for (const deliver of waiting) deliver(answer);
   }
 }
 
 function awaitAnswer(waiting: Waiting, signal: AbortSignal): Promise<Answer> {
   return new Promise((resolve) => {
-    const give = (answer: Answer): void => {
-      waiting.delete(give);
+    const deliver = (answer: Answer): void => {
+      waiting.delete(deliver);
       unlisten();
       resolve(answer);
     };
-    const unlisten = onAbort(signal, () => give(null));
-    waiting.add(give);
+    const unlisten = onAbort(signal, () => deliver(null));
+    waiting.add(deliver);
   });
 }

@@ -10,7 +10,7 @@ import {
   currentSelf,
   hasStopped,
   onAbort,
-  presentEnv,
+  currentEnv,
   refuseNextTurn,
   runningScheduler,
 } from '../../../runtime/internal.ts';
@@ -19,7 +19,7 @@ import { createPrefix, type Selector } from '../../common/selector.ts';
 import { StoreError } from '../../errors.ts';
 import { encodeKey, type Checked } from '../../key.ts';
 import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from '../../bucket/learner/subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
@@ -82,7 +82,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     } catch (error) {
       this.#queue = new EventQueue(1);
       this.#queue.end();
-      return refuseNextTurn(presentEnv(), error);
+      return refuseNextTurn(currentEnv(), error);
     }
     return this.#queue.take() as Promise<IteratorResult<WatchEvent<T>, undefined>>;
   }
@@ -103,7 +103,7 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     if (!plan.ok) throw new StoreError('invalid_value', 'not-applied', `watch: ${plan.path}: ${plan.message}`);
     const queue = new EventQueue<WatchEvent>(plan.value.eventsMax);
     const { signal } = this.#options;
-    const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : presentScheduler();
+    const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : currentScheduler();
     const stop = (): void => this.#stop();
     const ends = [signal, this.#caller?.signal].filter((one) => one !== undefined);
     if (ends.some(({ aborted }) => aborted)) {
@@ -139,13 +139,13 @@ function readPlan(selector: Checked<Selector>, options: WatchOptions): Checked<W
 }
 
 function readSelector(what: unknown): Checked<Selector> {
-  if (isOnly(what, 'prefix')) return createPrefix(what['prefix'], 'prefix');
-  const key = encodeKey(isOnly(what, 'key') ? what['key'] : what);
+  if (hasOnlyField(what, 'prefix')) return createPrefix(what['prefix'], 'prefix');
+  const key = encodeKey(hasOnlyField(what, 'key') ? what['key'] : what);
   return key.ok ? { ok: true, value: { kind: 'key', key: key.value } } : key;
 }
 
 /** Whether the value is a plain object whose only property is `field`. */
-function isOnly(what: unknown, field: string): what is Readonly<Record<string, unknown>> {
+function hasOnlyField(what: unknown, field: string): what is Readonly<Record<string, unknown>> {
   if (typeof what !== 'object' || what === null || Object.getPrototypeOf(what) !== Object.prototype) return false;
   const fields = Object.keys(what);
   return fields.length === 1 && fields[0] === field;

@@ -7,9 +7,9 @@
  */
 import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { hasCode, type Self } from '../../../runtime/index.ts';
-import { isBucketHere } from '../../bucket/client.ts';
+import { isBucketRunning } from '../../bucket/client.ts';
 import { collectCells, isUnchanged, limitListings } from '../../bucket/collect-keys.ts';
-import { isLearnedTerm, readLearned, takenTerm } from '../../bucket/learner/feed-terms.ts';
+import { isLearnedTerm, readLearned, ackTerm } from '../../bucket/learner/feed-terms.ts';
 import type { GapReason } from '../../bucket/learner/learner.ts';
 import { selectsOf } from '../../common/selector.ts';
 import { aborted, noBucket, StoreError } from '../../errors.ts';
@@ -17,30 +17,30 @@ import { KeyMap } from '../../key-map.ts';
 import { decodeKey, decodeValue, LARGE_BYTES, valueBytes } from '../../key.ts';
 import { newestChange, versionOf } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key } from '../../paxos/messages.ts';
-import { plain } from '../../bucket/operations/results.ts';
+import { plainStyle } from '../../bucket/operations/results.ts';
 import { runRequest } from '../../bucket/operations/run-request.ts';
 import { pause } from '../../common/waiting.ts';
-import { tellTrouble } from '../../common/cast.ts';
+import { logStoreError } from '../../common/cast.ts';
 import type { EventQueue } from './event-queue.ts';
 import { Subscription, type WatchPlan } from '../../bucket/learner/subscription.ts';
 import { awaitSlice } from '../../common/time-slicing.ts';
 import { shareRequest } from './shared-requests.ts';
-import { Tracks, type Told } from './tracks.ts';
+import { KeyTracker, type KeyEvent } from './tracks.ts';
 
 /** The average interval between polls. It determines how late a change is reported if its hint was lost. */
-const LOOK_MS = 5000;
+const POLL_MS = 5000;
 /** The interval between polls while no voting member feeds the watch. */
-const LOOK_ALONE_MS = 500;
+const POLL_WITHOUT_FEED_MS = 500;
 /** The interval is at least this multiple of a poll's duration, which limits the load from polling a large prefix. */
-const LOOK_PAUSES = 20;
-const LOOK_GROWS_MS = 10;
+const POLL_PAUSE_FACTOR = 20;
+const POLL_ESTIMATE_STEP_MS = 10;
 /** How long the feed may take to deliver the changes that a poll has overtaken, before they are reported as a gap. */
 const OVERTAKEN_MS = 250;
 /** The most consecutive polls that are skipped because the feed has undelivered entries. */
-const PUT_OFF_MAX = 3;
-const TOGETHER_MS = 1000;
-const AGAIN_MS = 20;
-const READS_AT_ONCE = 8;
+const SKIPPED_POLLS_MAX = 3;
+const POLL_ALIGNMENT_MS = 1000;
+const RETRY_MS = 20;
+const CONCURRENT_READS_MAX = 8;
 
 /** An event of `kv.watch`. */
 export type WatchEvent<T = unknown> =
@@ -55,29 +55,29 @@ export type WatchEvent<T = unknown> =
   | { readonly kind: 'gap'; readonly reason: GapReason; readonly key?: unknown };
 
 /** The reason for a poll: the start of the watch, a gap, or the periodic timer. */
-type Why = 'first' | 'gap' | 'periodic';
+type PollReason = 'first' | 'gap' | 'periodic';
 
-const asCell = plain((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
+const asCell = plainStyle((outcome) => (outcome.kind === 'ok' ? outcome.cell : null));
 
-const TIME: unique symbol = Symbol('time');
+const TIMEOUT: unique symbol = Symbol('time');
 
 export class Watcher {
   readonly #at: Scheduler;
   readonly #self: Self;
   readonly #plan: WatchPlan;
   readonly #queue: EventQueue<WatchEvent>;
-  readonly #tracks: Tracks = new Tracks();
+  readonly #tracker: KeyTracker = new KeyTracker();
   /** The keys for which a poll found changes that the feed has not delivered yet. */
   readonly #overtaken: Map<Key, true> = new KeyMap();
   readonly #subscription: Subscription;
-  #lookMs = LOOK_MS;
+  #pollIntervalMs = POLL_MS;
   /** The estimated duration of a poll. */
-  #tookMs = 0;
+  #pollDurationMs = 0;
   /**
    * The last reported change if its value is large, and otherwise null. A poll then compares ballots before it reads
    * the value.
    */
-  #large: Ballot | null = null;
+  #largeChange: Ballot | null = null;
 
   constructor(at: Scheduler, self: Self, plan: WatchPlan, queue: EventQueue<WatchEvent>) {
     this.#at = at;
@@ -107,123 +107,125 @@ export class Watcher {
   /** Consumes the feed and polls periodically, until the learner is lost. */
   async #follow(): Promise<void> {
     const { env } = this.#at;
-    let lookAtMs = this.#nextLookMs();
-    let againAtMs = 0;
-    let putOff = 0;
+    let pollAtMs = this.#nextPollAtMs();
+    let recheckAtMs = 0;
+    let skippedPolls = 0;
     for (;;) {
       const isOvertaken = this.#overtaken.size > 0;
       const message: unknown = await this.#self.receive({
-        timeoutMs: Math.max(0, (isOvertaken ? againAtMs : lookAtMs) - env.now()),
-        otherwise: TIME,
+        timeoutMs: Math.max(0, (isOvertaken ? recheckAtMs : pollAtMs) - env.now()),
+        otherwise: TIMEOUT,
       });
-      if (isLearnedTerm(message)) await this.#take(message[1], message[2]);
-      else if (message === TIME && isOvertaken) await this.#lookAt([...this.#overtaken.keys()], 'gap');
-      else if (message === TIME) {
-        const feeds = await this.#subscription.ask();
-        if (feeds === 'lost') return;
-        putOff = feeds === 'busy' && putOff < PUT_OFF_MAX ? putOff + 1 : 0;
-        if (putOff === 0 && !(await this.#isUnchanged())) await this.#poll('periodic');
-        lookAtMs = this.#nextLookMs();
-        againAtMs = env.now() + OVERTAKEN_MS;
-      } else if (this.#subscription.feeder?.isEnd(message) === true) return;
+      if (isLearnedTerm(message)) await this.#onFeedMessage(message[1], message[2]);
+      else if (message === TIMEOUT && isOvertaken) await this.#pollKeys([...this.#overtaken.keys()], 'gap');
+      else if (message === TIMEOUT) {
+        const sourceState = await this.#subscription.checkSource();
+        if (sourceState === 'lost') return;
+        skippedPolls = sourceState === 'busy' && skippedPolls < SKIPPED_POLLS_MAX ? skippedPolls + 1 : 0;
+        if (skippedPolls === 0 && !(await this.#isUnchanged())) await this.#poll('periodic');
+        pollAtMs = this.#nextPollAtMs();
+        recheckAtMs = env.now() + OVERTAKEN_MS;
+      } else if (this.#subscription.source?.isEnd(message) === true) return;
     }
   }
 
   async #isUnchanged(): Promise<boolean> {
     const { bucket, selector } = this.#plan;
-    if (this.#large === null || selector.kind !== 'key' || this.#subscription.isAlone) return false;
-    return isUnchanged(this.#at, bucket, selector.key, this.#large);
+    if (this.#largeChange === null || selector.kind !== 'key' || this.#subscription.isPollingOnly) return false;
+    return isUnchanged(this.#at, bucket, selector.key, this.#largeChange);
   }
 
   /**
    * The time of the next poll. Prefix watches poll on whole seconds, so that a member scans its table once for all of
    * them.
    */
-  #nextLookMs(): number {
-    const atMs = this.#at.env.now() + this.#lookMs;
-    return this.#plan.selector.kind === 'key' || this.#subscription.isAlone ? atMs : atMs - (atMs % TOGETHER_MS);
+  #nextPollAtMs(): number {
+    const atMs = this.#at.env.now() + this.#pollIntervalMs;
+    return this.#plan.selector.kind === 'key' || this.#subscription.isPollingOnly
+      ? atMs
+      : atMs - (atMs % POLL_ALIGNMENT_MS);
   }
 
-  async #take(id: number, bytes: unknown): Promise<void> {
-    const feeder = this.#subscription.withId(id);
-    if (feeder === null) return;
+  async #onFeedMessage(id: number, bytes: unknown): Promise<void> {
+    const source = this.#subscription.withId(id);
+    if (source === null) return;
     let gap: GapReason | null = null;
     const slice = awaitSlice(this.#at);
     if (slice !== undefined) await slice;
     const { list, count, fault } = readLearned(bytes, selectsOf(this.#plan.selector));
     if (fault !== null) {
-      tellTrouble(
+      logStoreError(
         this.#at,
         'watch_error',
-        `a watch has a gap because ${feeder.name} sent it a malformed message: ${fault}`,
+        `a watch has a gap because ${source.name} sent it a malformed message: ${fault}`,
       );
       gap = 'missed';
     }
-    for (const fed of list) {
-      if (fed.kind === 'gap') gap = fed.reason;
-      const heard = fed.kind === 'cell' ? this.#hear(fed.key, fed.cell) : undefined;
-      if (heard !== undefined) await heard.then(() => awaitSlice(this.#at));
+    for (const entry of list) {
+      if (entry.kind === 'gap') gap = entry.reason;
+      const pending = entry.kind === 'cell' ? this.#onFeedCell(entry.key, entry.cell) : undefined;
+      if (pending !== undefined) await pending.then(() => awaitSlice(this.#at));
     }
-    this.#self.send(feeder.to, takenTerm(this.#self.pid, id, count));
+    this.#self.send(source.to, ackTerm(this.#self.pid, id, count));
     if (gap !== null) await this.#gap(gap);
   }
 
-  #hear(key: Key, cell: Cell | null): Promise<void> | undefined {
+  #onFeedCell(key: Key, cell: Cell | null): Promise<void> | undefined {
     // The purge may concern an older incarnation than the one that a read has reported, so the key is read again.
-    if (cell === null && this.#tracks.skips(key, null)) return this.#lookAt([key], 'gap');
+    if (cell === null && this.#tracker.wouldSkipChanges(key, null)) return this.#pollKeys([key], 'gap');
     this.#overtaken.delete(key);
-    const told = this.#tracks.take(key, cell);
-    if (this.#plan.selector.kind === 'prefix') this.#tracks.tidyAfterFed(key, cell);
-    return this.#tell(key, told);
+    const events = this.#tracker.take(key, cell);
+    if (this.#plan.selector.kind === 'prefix') this.#tracker.pruneAfterFeed(key, cell);
+    return this.#emit(key, events);
   }
 
   async #gap(reason: GapReason): Promise<void> {
     const { selector } = this.#plan;
     const key = selector.kind === 'key' ? { key: decodeKey(selector.key) } : {};
     await this.#queue.push({ kind: 'gap', reason, ...key });
-    this.#tracks.open();
+    this.#tracker.markGap();
     await this.#poll('gap');
-    this.#tracks.close();
+    this.#tracker.clearGap();
   }
 
   /** Queues events for the reader. Returns a promise to wait for if the queue is full. */
-  #tell(key: Key, told: readonly Told[]): Promise<void> | undefined {
+  #emit(key: Key, events: readonly KeyEvent[]): Promise<void> | undefined {
     let space: Promise<void> | undefined;
-    for (const one of told) {
+    for (const one of events) {
       const cell = one.kind === 'value' ? one.cell : null;
-      this.#large = valueBytes(cell) >= LARGE_BYTES ? newestChange(cell) : null;
+      this.#largeChange = valueBytes(cell) >= LARGE_BYTES ? newestChange(cell) : null;
       space = this.#queue.push(eventOf(decodeKey(key), one), key.length + valueBytes(cell));
     }
     return space;
   }
 
   /** Reads the current state and reports whatever differs from the events so far. */
-  async #poll(why: Why): Promise<void> {
+  async #poll(reason: PollReason): Promise<void> {
     const { selector } = this.#plan;
     const { env } = this.#at;
     const startedMs = env.now();
-    await this.#lookAt(
-      selector.kind === 'key' ? [selector.key] : await this.#news(selector.prefix, why === 'periodic'),
-      why,
+    await this.#pollKeys(
+      selector.kind === 'key' ? [selector.key] : await this.#listChangedKeys(selector.prefix, reason === 'periodic'),
+      reason,
     );
-    const least = this.#subscription.isAlone ? LOOK_ALONE_MS : LOOK_MS;
+    const baseMs = this.#subscription.isPollingOnly ? POLL_WITHOUT_FEED_MS : POLL_MS;
     // The estimate grows gradually, because a poll that is suddenly slow has waited for a quorum or for the reader.
-    this.#tookMs = Math.min(env.now() - startedMs, 2 * this.#tookMs + LOOK_GROWS_MS);
-    this.#lookMs = Math.max(least * (0.8 + 0.4 * env.random()), LOOK_PAUSES * this.#tookMs);
+    this.#pollDurationMs = Math.min(env.now() - startedMs, 2 * this.#pollDurationMs + POLL_ESTIMATE_STEP_MS);
+    this.#pollIntervalMs = Math.max(baseMs * (0.8 + 0.4 * env.random()), POLL_PAUSE_FACTOR * this.#pollDurationMs);
   }
 
-  async #lookAt(keys: readonly Key[], why: Why): Promise<void> {
-    for (let i = 0; i < keys.length; i += READS_AT_ONCE) {
-      const some = keys.slice(i, i + READS_AT_ONCE);
+  async #pollKeys(keys: readonly Key[], reason: PollReason): Promise<void> {
+    for (let i = 0; i < keys.length; i += CONCURRENT_READS_MAX) {
+      const some = keys.slice(i, i + CONCURRENT_READS_MAX);
       const cells = await Promise.all(some.map((key) => this.#read(key)));
       for (const [j, key] of some.entries()) {
         const cell = cells[j] ?? null;
         const slice = awaitSlice(this.#at);
         if (slice !== undefined) await slice;
         this.#overtaken.delete(key);
-        if (why === 'periodic' && !this.#subscription.isAlone && this.#tracks.skips(key, cell))
+        if (reason === 'periodic' && !this.#subscription.isPollingOnly && this.#tracker.wouldSkipChanges(key, cell))
           this.#overtaken.set(key, true);
-        else await this.#tell(key, this.#tracks[why === 'first' ? 'first' : 'read'](key, cell));
+        else await this.#emit(key, this.#tracker[reason === 'first' ? 'first' : 'read'](key, cell));
       }
     }
   }
@@ -232,29 +234,29 @@ export class Watcher {
     const { bucket } = this.#plan;
     const request = { kind: 'get', key, timeoutMs: Infinity } as const;
     const options = { noQuorum: 'retry', signal: this.#self.signal } as const;
-    return this.#together('value', key, () => runRequest(bucket, request, options, asCell));
+    return this.#share('value', key, () => runRequest(bucket, request, options, asCell));
   }
 
-  #together<T>(what: 'value' | 'keys', of: Key, ask: () => Promise<T>): Promise<T> {
+  #share<T>(what: 'value' | 'keys', key: Key, request: () => Promise<T>): Promise<T> {
     const { bucket } = this.#plan;
-    return shareRequest(this.#at, `${what} ${bucket.length} ${bucket}${of}`, this.#self.signal, ask);
+    return shareRequest(this.#at, `${what} ${bucket.length} ${bucket}${key}`, this.#self.signal, request);
   }
 
   /** Lists the prefix, and returns the keys that need to be read. It retries until there is a quorum. */
-  async #news(prefix: Key, isCalm: boolean): Promise<Key[]> {
+  async #listChangedKeys(prefix: Key, isPeriodic: boolean): Promise<Key[]> {
     const { bucket, selector } = this.#plan;
     for (;;) {
       // Watches pass their own queue before the queue for pages, so that they cannot crowd out other listings.
-      const cells = await this.#together('keys', prefix, () =>
+      const cells = await this.#share('keys', prefix, () =>
         limitListings(this.#at, `watches of ${bucket}`, () =>
           collectCells(this.#at, bucket, selector, { signal: this.#self.signal, stallsMsMax: Infinity }),
         ),
       );
       const slice = awaitSlice(this.#at);
       if (slice !== undefined) await slice;
-      if (cells !== null) return this.#tracks.news(cells, isCalm);
-      if (!isBucketHere(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
-      await this.#pause(10 * AGAIN_MS);
+      if (cells !== null) return this.#tracker.changedKeys(cells, isPeriodic);
+      if (!isBucketRunning(this.#at, bucket)) return refuseNextTurn(this.#at.env, noBucket(bucket));
+      await this.#pause(10 * RETRY_MS);
     }
   }
 
@@ -266,11 +268,11 @@ export class Watcher {
   }
 
   async #subscribe(): Promise<void> {
-    for (let tries = 1; !(await this.#subscription.renew()); tries++) await this.#pause(AGAIN_MS * Math.min(tries, 10));
+    for (let tries = 1; !(await this.#subscription.renew()); tries++) await this.#pause(RETRY_MS * Math.min(tries, 10));
   }
 }
 
-function eventOf(key: unknown, event: Told): WatchEvent {
+function eventOf(key: unknown, event: KeyEvent): WatchEvent {
   if (event.kind !== 'value') return { ...event, key };
   return { kind: 'value', key, value: decodeValue(event.cell.value), token: versionOf(event.cell) };
 }

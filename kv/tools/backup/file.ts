@@ -6,11 +6,11 @@ import { createHash } from 'node:crypto';
 import { lstat, open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { StringDecoder } from 'node:string_decoder';
-import { syncFolder } from '../../../runtime/internal.ts';
+import { syncDirectory } from '../../../runtime/internal.ts';
 import type { Env } from '../../../runtime/index.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import type { Key } from '../../paxos/messages.ts';
-import { isFlag, isName, isText, listOf, object, orNull, type Shape } from '../../common/shape.ts';
+import { isBoolean, isName, isString, listOf, object, orNull, type Shape } from '../../common/shape.ts';
 
 export interface BackupHeader {
   /** When the backup began, in ISO 8601 format. */
@@ -45,14 +45,14 @@ const lineOf = (value: object): string => `${JSON.stringify(value)}\n`;
 const trailerOf = (sha256: string): string => lineOf({ sha256 });
 const TRAILER_BYTES = trailerOf('0'.repeat(64)).length;
 
-const isHeader = object({ createdAt: isText, buckets: listOf(isName) });
+const isHeader = object({ createdAt: isString, buckets: listOf(isName) });
 const isEntry = object({
   bucket: isName,
-  key: isText,
-  value: isText,
-  writeOnce: isFlag,
+  key: isString,
+  value: isString,
+  writeOnce: isBoolean,
   until: orNull(Number.isFinite),
-  parent: orNull(isText),
+  parent: orNull(isString),
 });
 
 function recode(entry: BackupEntry, from: BufferEncoding, to: BufferEncoding): BackupEntry {
@@ -85,7 +85,7 @@ export async function writeBackup(
     await file.appendFile(trailerOf(hash.digest('hex')));
     await file.sync();
     await rename(temporary, path);
-    await syncFolder(dirname(path));
+    await syncDirectory(dirname(path));
   } finally {
     await rm(temporary, { force: true });
     await file.close();

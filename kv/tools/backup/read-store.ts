@@ -11,7 +11,7 @@ import { liveCell } from '../../bucket/operations/lifetime.ts';
 import { refuseUnanswered, runRequest } from '../../bucket/operations/run-request.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import type { Cell, Key } from '../../paxos/messages.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
 import { selectsOf, type Selector } from '../../common/selector.ts';
 import type { BackupEntry } from './file.ts';
 
@@ -40,7 +40,7 @@ export function readCell(bucket: string, key: Key, signal: AbortSignal): Promise
  * index would name a version that is not in the backup, and `Versions.latest` would find nothing.
  */
 export async function* readBucket(bucket: string, signal: AbortSignal): AsyncGenerator<BackupEntry[]> {
-  const at = presentScheduler();
+  const at = currentScheduler();
   for (const selector of [VERSION_INDEXES, null]) {
     const isWanted = (key: Key): boolean =>
       key !== RESTORE_MARKER && !isOmitted(key) && (selector !== null || !isVersionIndex(key));

@@ -10,9 +10,9 @@ import { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
-import { plain, type Done } from '../../bucket/operations/results.ts';
+import { plainStyle, type Done } from '../../bucket/operations/results.ts';
 import { runRequest } from '../../bucket/operations/run-request.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
 import { newestChange } from '../../paxos/change.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
 import type { Backup, BackupEntry } from './file.ts';
@@ -25,7 +25,7 @@ import { readBucket, readCell, RESTORE_MARKER, retrying, TIMEOUT_MS } from './re
 type Result = 'restored' | 'expired' | 'conflicting';
 export type RestoreCounts = Record<Result, number>;
 
-const asOutcome = plain((outcome) => outcome);
+const asOutcome = plainStyle((outcome) => outcome);
 
 /** `buckets` are the buckets that the cluster runs. `onProgress` gets the number of keys that are done. */
 export async function restoreBackup(
@@ -85,7 +85,7 @@ async function forEachEntry(backup: Backup, visit: (entry: BackupEntry) => Promi
 
 /** Creates the key unless it exists. */
 async function create(entry: BackupEntry, parent: Cell | null, signal: AbortSignal): Promise<Result> {
-  if (entry.until !== null && entry.until <= presentScheduler().env.systemTime()) return 'expired';
+  if (entry.until !== null && entry.until <= currentScheduler().env.systemTime()) return 'expired';
   const request = requestFor(entry, parent);
   const outcome = await write(
     entry.bucket,

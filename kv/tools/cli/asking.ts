@@ -8,7 +8,7 @@ import {
   addressInName,
   createEpmd,
   hostOf,
-  isHeldUp,
+  isUnresponsive,
   nameAtom,
   realEnv,
   runProcess,
@@ -23,14 +23,14 @@ import { membersIn, type ClusterStatus } from '../../membership/status.ts';
 import { readPeers } from '../../node/modes/peers.ts';
 import { peersOf, readVariable, tlsOf } from '../../node/settings.ts';
 import { CLUSTER } from '../../common/cast.ts';
-import { list } from '../../common/list-names.ts';
+import { listNames } from '../../common/list-names.ts';
 import { randomId } from '../../common/random-id.ts';
 import { readCookieIn } from '../../storage/cookie-file.ts';
-import type { AskedNode } from './commands.ts';
+import type { TargetNode } from './commands.ts';
 import { givenCookie } from './cookie.ts';
 import { CommandError } from './exit-codes.ts';
 import { dataDirectory, findApplicationDirectory, nodesIn } from './local-state.ts';
-import { tell } from './print.ts';
+import { printNotice } from './print.ts';
 
 const HOST = '127.0.0.1';
 const STATUS_MS = 5000;
@@ -38,7 +38,7 @@ const STATUS_MS = 5000;
 const OTHERS_MS = 1500;
 const NO_EPMD = 'EPMD does not answer on that host. Check the firewall and the process that owns the EPMD port.';
 
-export interface Asking {
+export interface Connection {
   readonly node: LocalNode;
   /** The name of the contacted node. */
   readonly name: string;
@@ -51,13 +51,13 @@ export interface Asking {
  * Rejects with `usage` in Postgres or Redis mode, with `state` if no cookie is found, or with `wrongCookie` or
  * `unreachable`.
  */
-export async function startAsking(asked: AskedNode): Promise<Asking> {
-  refuseExternalModes(asked);
-  const dataDir = await directoryToAsk(asked);
+export async function connectToCluster(target: TargetNode): Promise<Connection> {
+  refuseExternalModes(target);
+  const dataDir = await targetDirectory(target);
   // The directory is resolved lazily, because a user without a home directory can still pass the name and the cookie.
   const localDirectory = (): string => dataDirectory(dataDir);
-  const cookie = givenCookie(asked) ?? (await readCookieIn(localDirectory()));
-  const names = await namesToAsk(asked, dataDir);
+  const cookie = givenCookie(target) ?? (await readCookieIn(localDirectory()));
+  const names = await targetNames(target, dataDir);
   if (cookie === null) {
     if (names.length === 0) throw unreachable(names);
     const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
@@ -73,11 +73,11 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     const inName = addressInName(name);
     if (inName !== null) return inName;
     // Members on other hosts probably use the same port. Members on the same host cannot.
-    const isBeside = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
-    if (asked.port !== undefined && !isBeside) return { host: hostOf(name), port: asked.port };
+    const isOnSameHost = !atPort.includes(name) && atPort.some((one) => hostOf(one) === hostOf(name));
+    if (target.port !== undefined && !isOnSameHost) return { host: hostOf(name), port: target.port };
     const found = await directory.lookup(nameAtom(name));
     if (typeof found !== 'string') return found;
-    if (isHeldUp(found)) hint = NO_EPMD;
+    if (isUnresponsive(found)) hint = NO_EPMD;
     return null;
   };
   const node = await LocalNode.start({
@@ -94,7 +94,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
     await directory.close();
   };
   try {
-    const name = await findAnswering(node, names, () => hint);
+    const name = await connectToFirst(node, names, () => hint);
     atPort = [name];
     return { node, name, dataDir, stop };
   } catch (error) {
@@ -104,7 +104,7 @@ export async function startAsking(asked: AskedNode): Promise<Asking> {
 }
 
 /** The command would otherwise look for a local cluster, whose locks do not exclude those of the application. */
-function refuseExternalModes({ name, peers, dataDir }: AskedNode): void {
+function refuseExternalModes({ name, peers, dataDir }: TargetNode): void {
   if ((name ?? peers ?? dataDir) !== undefined) return;
   const variable = ['QUORATE_POSTGRES', 'QUORATE_REDIS'].find((key) => readVariable(key, process.env) !== null);
   if (variable === undefined) return;
@@ -116,24 +116,24 @@ function refuseExternalModes({ name, peers, dataDir }: AskedNode): void {
 }
 
 /** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
-async function directoryToAsk({ name, dataDir }: AskedNode): Promise<string | undefined> {
+async function targetDirectory({ name, dataDir }: TargetNode): Promise<string | undefined> {
   const named = dataDir ?? readVariable('QUORATE_DATA_DIR', process.env);
   if (named !== null) return named;
   // Only a name that contains a port can be that of a process in local mode.
   return name === undefined || addressInName(name) !== null ? findApplicationDirectory() : undefined;
 }
 
-async function namesToAsk(asked: AskedNode, directory: string | undefined): Promise<string[]> {
-  const named = await namedNodes(asked);
+async function targetNames(target: TargetNode, directory: string | undefined): Promise<string[]> {
+  const named = await namedNodes(target);
   if (named !== null) return named;
   const names = await nodesIn(dataDirectory(directory));
-  const fromVariable = asked.dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
+  const fromVariable = target.dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
   if (fromVariable === null || names.length > 0) return names;
   throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
 }
 
 /** Returns the nodes given in the arguments or else in the environment, or null if there are none. */
-async function namedNodes({ name, peers, port, dataDir }: AskedNode): Promise<string[] | null> {
+async function namedNodes({ name, peers, port, dataDir }: TargetNode): Promise<string[] | null> {
   const variable = (key: string): string | null =>
     (name ?? peers ?? dataDir) === undefined ? readVariable(key, process.env) : null;
   const named = name ?? variable('QUORATE_NAME');
@@ -158,12 +158,12 @@ function ownName(): string {
 }
 
 /** Resolves to the first node that accepts a connection. */
-async function findAnswering(
+async function connectToFirst(
   node: LocalNode,
   names: readonly string[],
   hint: () => string | undefined,
 ): Promise<string> {
-  const strangers: string[] = [];
+  const wrongCookie: string[] = [];
   let trouble: string | undefined;
   node.on('refused', ({ message }) => (trouble = message));
   node.on('unreachable', (name, reason) => {
@@ -171,14 +171,14 @@ async function findAnswering(
       trouble ??= `${name} closes the connection. If it uses TLS, set QUORATE_TLS_CERT, _KEY and _CA here too.`;
     if (reason === 'setup_timeout')
       trouble ??= `${name} does not answer on its port. Check that it is not paused, and its firewall.`;
-    if (reason === 'bad_cookie') strangers.push(name);
+    if (reason === 'bad_cookie') wrongCookie.push(name);
   });
   // An impostor with the name of a stopped node must not get a cookie digest that an Erlang node would accept.
   await node.scheduler.outside.reserveNames(names.map(nameAtom));
   for (const name of names) if (await node.connect(name)) return name;
-  if (strangers.length === 0) throw unreachable(names, trouble ?? hint());
+  if (wrongCookie.length === 0) throw unreachable(names, trouble ?? hint());
   const remedy = "Pass the cluster's cookie with QUORATE_COOKIE, --cookie-file or --data-dir.";
-  throw new CommandError('wrongCookie', `The cookie was rejected by ${strangers.join(', ')}. ${remedy}`);
+  throw new CommandError('wrongCookie', `The cookie was rejected by ${wrongCookie.join(', ')}. ${remedy}`);
 }
 
 function unreachable(
@@ -189,25 +189,29 @@ function unreachable(
   return new CommandError('unreachable', `No running node answers (${tried}). ${remedy}`);
 }
 
-export function statusAt({ node, name }: Asking, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
-  return calling(name, () =>
+export function statusAt({ node, name }: Connection, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
+  return explainFailure(name, () =>
     runProcess(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
   );
 }
 
 /** A node knows only its own connections, so the other members are asked about theirs. */
-export async function findPartitions(asking: Asking, status: ClusterStatus): Promise<string[]> {
+export async function findPartitions(connection: Connection, status: ClusterStatus): Promise<string[]> {
   const others = membersIn(status.configuration, 'voting', 'catching_up', 'failed').filter(
     (one) => one !== status.node,
   );
   if (others.length < 2) return [];
-  await asking.node.scheduler.outside.reserveNames([asking.name, ...others].map(nameAtom));
-  const seen = await Promise.all(others.map((name) => statusAt({ ...asking, name }, OTHERS_MS).catch(() => null)));
+  await connection.node.scheduler.outside.reserveNames([connection.name, ...others].map(nameAtom));
+  const seen = await Promise.all(others.map((name) => statusAt({ ...connection, name }, OTHERS_MS).catch(() => null)));
   const missed = seen.map((there) => membersIn(there?.configuration ?? null, 'missing'));
   return others.flatMap((name, i) => {
     // Both ends report a broken connection, and it is listed once.
-    const far = others.filter((other, j) => missed[i]?.includes(other) && (i < j || !missed[j]?.includes(name)));
-    return far.length === 0 ? [] : `${name} is not connected to ${list(far)}. Check the network.`;
+    const disconnected = others.filter(
+      (other, j) => missed[i]?.includes(other) && (i < j || !missed[j]?.includes(name)),
+    );
+    return disconnected.length === 0
+      ? []
+      : `${name} is not connected to ${listNames(disconnected)}. Check the network.`;
   });
 }
 
@@ -215,9 +219,13 @@ export async function findPartitions(asking: Asking, status: ClusterStatus): Pro
  * Sends a request to the cluster service, and resolves when the change is complete. Rejects with `refused` or
  * `unreachable`.
  */
-export async function demand({ node, name }: Asking, request: ClusterRequest, timeoutMs: number): Promise<void> {
+export async function sendRequest(
+  { node, name }: Connection,
+  request: ClusterRequest,
+  timeoutMs: number,
+): Promise<void> {
   const call = { kind: 'request', request, timeoutMs } as const;
-  const answer = await calling(
+  const answer = await explainFailure(
     name,
     () =>
       runProcess(node.scheduler, (self) =>
@@ -228,7 +236,7 @@ export async function demand({ node, name }: Asking, request: ClusterRequest, ti
   if (answer !== null) throw new CommandError('refused', answer.message);
 }
 
-async function calling<T>(name: string, ask: () => Promise<T>, outcome = ''): Promise<T> {
+async function explainFailure<T>(name: string, ask: () => Promise<T>, outcome = ''): Promise<T> {
   try {
     return await ask();
   } catch (error) {
@@ -246,7 +254,7 @@ const hasGone = (error: unknown): boolean => hasCode(error, 'exit') || hasCode(e
  * Runs idempotent work at the contacted node, and retries it at the other members if that node is lost. A membership
  * change may require the operator to stop the contacted node.
  */
-export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Promise<T>): Promise<T> {
+export async function atAnyMember<T>(first: Connection, work: (connection: Connection) => Promise<T>): Promise<T> {
   const others = (await statusAt(first)).members.filter((name) => name !== first.name);
   await first.node.scheduler.outside.reserveNames([first.name, ...others].map(nameAtom));
   let { name } = first;
@@ -256,7 +264,7 @@ export async function atAnyMember<T>(first: Asking, work: (asking: Asking) => Pr
     } catch (error) {
       const { cause } = error as Error;
       if (!hasGone(cause) && !hasCode(cause, 'noproc')) throw error;
-      tell(`${name} no longer answers. Continuing at ${next}.`);
+      printNotice(`${name} no longer answers. Continuing at ${next}.`);
       name = next;
     }
   }

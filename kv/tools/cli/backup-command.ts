@@ -11,7 +11,7 @@ import { statusAt } from './asking.ts';
 import type { BackupCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
-import { printJson, printLines, tell } from './print.ts';
+import { printJson, printLines, printNotice } from './print.ts';
 import { exitCodeOf } from './program-group.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
@@ -82,8 +82,8 @@ async function restore(command: BackupCommand): Promise<number> {
 async function runJob(command: BackupCommand, work: (job: Job) => Promise<Report>, total?: number): Promise<number> {
   const buckets: string[] = [];
   const stoppedBuckets: string[] = [];
-  const guest = await startGuest(command, async (asking) => {
-    const status = await statusAt(asking);
+  const guest = await startGuest(command, async (connection) => {
+    const status = await statusAt(connection);
     for (const { bucket, nodes } of status.buckets) (nodes.length === 0 ? stoppedBuckets : buckets).push(bucket);
     return buckets.map((bucket) => ({ bucket }));
   });
@@ -99,7 +99,7 @@ async function runJob(command: BackupCommand, work: (job: Job) => Promise<Report
     return EXIT_CODES.ok.code;
   } catch (error) {
     if (!signal.aborted) throw error;
-    tell(`The ${command.command} was interrupted and is incomplete. Run the same command again.`);
+    printNotice(`The ${command.command} was interrupted and is incomplete. Run the same command again.`);
     return exitCodeOf(signal.reason as NodeJS.Signals);
   } finally {
     await guest.stop();

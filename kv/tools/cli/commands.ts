@@ -36,7 +36,7 @@ export interface ResetCommand {
 }
 
 /** The options that select the running node to contact. */
-export interface AskedNode {
+export interface TargetNode {
   /** The node's port. If undefined, EPMD is asked. */
   readonly port: number | undefined;
   /** If undefined, the command contacts a node of `peers` or of the data directory. */
@@ -48,34 +48,34 @@ export interface AskedNode {
   readonly dataDir: string | undefined;
 }
 
-interface Asking extends AskedNode {
+interface TargetWithOutput extends TargetNode {
   readonly json: boolean;
 }
 
-export interface StatusCommand extends Asking {
+export interface StatusCommand extends TargetWithOutput {
   readonly command: 'status';
 }
 
-export interface ResizeCommand extends Asking {
+export interface ResizeCommand extends TargetWithOutput {
   readonly command: 'resize';
   readonly clusterSize: number;
   readonly waitMs: number;
 }
 
-export interface ReplaceCommand extends Asking {
+export interface ReplaceCommand extends TargetWithOutput {
   readonly command: 'replace';
   readonly leaving: string;
   readonly joining: string;
   readonly waitMs: number;
 }
 
-export interface ForceResetCommand extends Asking {
+export interface ForceResetCommand extends TargetWithOutput {
   readonly command: 'force-reset';
   readonly cluster: string;
   readonly members: readonly string[];
 }
 
-export interface LockCommand extends AskedNode {
+export interface LockCommand extends TargetNode {
   readonly command: 'lock';
   readonly key: string;
   /** The executable and its arguments. */
@@ -92,45 +92,45 @@ export interface LockCommand extends AskedNode {
   readonly busyCode: number;
 }
 
-export interface ListCommand extends Asking {
+export interface ListCommand extends TargetWithOutput {
   readonly command: 'locks' | 'singletons';
   /** The name of the lock or singleton to take away from its holder. */
   readonly release: string | undefined;
   readonly isForced: boolean;
 }
 
-export interface SchedulesCommand extends Asking {
+export interface SchedulesCommand extends TargetWithOutput {
   readonly command: 'schedules';
   /** The action to apply to a schedule. If undefined, the command lists all schedules. */
   readonly act: { readonly kind: 'run' | 'pause' | 'resume'; readonly name: string } | undefined;
 }
 
-export interface Serve {
+export interface ServeAddress {
   readonly host?: string;
   readonly port: number;
 }
 
-export interface ObserveCommand extends Asking {
+export interface ObserveCommand extends TargetWithOutput {
   readonly command: 'observe';
   /** The address of the dashboard. Null selects a free port on loopback. */
-  readonly serve: Serve | null;
+  readonly serve: ServeAddress | null;
   /** Whether the dashboard's actions are enabled. */
   readonly mayAct: boolean;
 }
 
-export interface BackupCommand extends Asking {
+export interface BackupCommand extends TargetWithOutput {
   readonly command: 'backup' | 'restore';
   readonly file: string;
   readonly skipsStopped: boolean;
 }
 
-export type AskCommand = StatusCommand | ResizeCommand | ReplaceCommand | ForceResetCommand;
+export type ClusterCommand = StatusCommand | ResizeCommand | ReplaceCommand | ForceResetCommand;
 
 export type Command =
   | TourCommand
   | NodeCommand
   | ResetCommand
-  | AskCommand
+  | ClusterCommand
   | LockCommand
   | ListCommand
   | SchedulesCommand

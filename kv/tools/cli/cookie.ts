@@ -16,8 +16,8 @@ export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv =
   try {
     return readVariable('QUORATE_COOKIE', environment);
   } catch (error) {
-    const isOfFile = (environment['QUORATE_COOKIE'] ?? '') === '';
-    throw isOfFile ? new CommandError('state', (error as Error).message, error) : error;
+    const isFromFile = (environment['QUORATE_COOKIE'] ?? '') === '';
+    throw isFromFile ? new CommandError('state', (error as Error).message, error) : error;
   }
 }
 

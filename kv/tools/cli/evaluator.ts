@@ -38,7 +38,7 @@ export class Evaluator {
     // sent.
     this.#server = start({ input: new PassThrough(), output, terminal: false, prompt: '', useGlobal: true });
     bindGlobals(this.#server, options.bindings);
-    runTyped(this.#server, (fn) => options.runInside(() => this.#origin.run(this.#finish, fn)));
+    awaitResults(this.#server, (fn) => options.runInside(() => this.#origin.run(this.#finish, fn)));
     // The engine prints some errors instead of passing them to the callback. It then stores the error in `lastError`.
     output.on('data', (chunk: Buffer) => {
       if (String(chunk).startsWith('Uncaught')) this.#onError(this.#server.lastError);
@@ -77,7 +77,7 @@ export class Evaluator {
  * Makes the REPL run each snippet through `runInside` and await its result, so that `put("a", 1)` prints a result
  * instead of a promise. Ctrl-C stops the wait, but not the operation.
  */
-export function runTyped(server: REPLServer, runInside: (fn: () => void) => void): void {
+export function awaitResults(server: REPLServer, runInside: (fn: () => void) => void): void {
   const evaluate = server.eval;
   const typed: REPLEval = (code, context, file, show) => {
     const settle = (error: Error | null, value?: unknown): void => {

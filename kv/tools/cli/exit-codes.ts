@@ -3,7 +3,7 @@
  * exit code. Any other error is a bug, and prints its stack trace.
  */
 import { QuorateError } from '../../../runtime/index.ts';
-import { tell } from './print.ts';
+import { printNotice } from './print.ts';
 
 export const EXIT_CODES = {
   ok: { code: 0, meaning: 'success' },
@@ -68,14 +68,14 @@ export async function runToExitCode(work: () => number | Promise<number>): Promi
   try {
     return await work();
   } catch (thrown) {
-    const error = foreseen(thrown);
-    const isForeseen = error instanceof CommandError && error.exit !== 'bug';
-    tell(isForeseen ? error.message : describeBug(error));
-    return isForeseen ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;
+    const error = asCommandError(thrown);
+    const isExpected = error instanceof CommandError && error.exit !== 'bug';
+    printNotice(isExpected ? error.message : describeBug(error));
+    return isExpected ? EXIT_CODES[error.exit].code : EXIT_CODES.bug.code;
   }
 }
 
-function foreseen(thrown: unknown): unknown {
+function asCommandError(thrown: unknown): unknown {
   // Node.js cannot start a worker thread if the working directory has been removed.
   if (thrown instanceof Error && thrown.message.includes('uv_cwd'))
     return new CommandError('usage', 'The working directory has been removed. Change to another one.');

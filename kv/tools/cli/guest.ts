@@ -13,9 +13,9 @@ import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
 import { castTo, CLUSTER } from '../../common/cast.ts';
 import { pause } from '../../common/waiting.ts';
 import { followHolder } from '../../storage/directory-lock.ts';
-import { startAsking, statusAt, type Asking } from './asking.ts';
+import { connectToCluster, statusAt, type Connection } from './asking.ts';
 import { CommandError } from './exit-codes.ts';
-import type { AskedNode } from './commands.ts';
+import type { TargetNode } from './commands.ts';
 
 /** The minimum time that the command waits for a quorum. */
 const QUORUM_MS = 5000;
@@ -34,14 +34,14 @@ export interface Guest {
  * does, and with `unreachable` if there is no quorum or the cluster runs without locks.
  */
 export async function startGuest(
-  asked: AskedNode & { readonly quorumMs?: number; readonly leaseMs?: number },
-  bucketsOf: (asking: Asking) => Promise<readonly BucketSpec[]> = async () => [{ bucket: LOCK_BUCKET }],
+  target: TargetNode & { readonly quorumMs?: number; readonly leaseMs?: number },
+  bucketsOf: (connection: Connection) => Promise<readonly BucketSpec[]> = async () => [{ bucket: LOCK_BUCKET }],
 ): Promise<Guest> {
-  const asking = await startAsking(asked);
-  const { node } = asking;
+  const connection = await connectToCluster(target);
+  const { node } = connection;
   try {
-    const quorumMs = Math.max(QUORUM_MS, asked.quorumMs ?? 0);
-    const { clusterSize, members, isLocal = false } = await waitForBootstrap(asking, quorumMs);
+    const quorumMs = Math.max(QUORUM_MS, target.quorumMs ?? 0);
+    const { clusterSize, members, isLocal = false } = await waitForBootstrap(connection, quorumMs);
     const options = {
       clusterSize,
       initialMembers: [],
@@ -52,14 +52,14 @@ export async function startGuest(
       takesAnySize: true,
       isLocal,
     };
-    const buckets = await bucketsOf(asking);
+    const buckets = await bucketsOf(connection);
     // The exit of a guest must not expire its lease. The child of `quorate lock` may still be running, and so may the
     // former holder of a lock that the guest has taken away.
-    const settings = { leaseMs: asked.leaseMs ?? LEASE_MS_DEFAULT, leavesChildren: true };
+    const settings = { leaseMs: target.leaseMs ?? LEASE_MS_DEFAULT, leavesChildren: true };
     const tree = { options, storage: 'memory' as const, buckets, ...settings };
     const root = await startClusterRoot(node, tree);
-    let by = asking.name;
-    const { dataDir } = asking;
+    let by = connection.name;
+    const { dataDir } = connection;
     if (isLocal && dataDir !== undefined) node.spawn((self) => followVoter(self, dataDir, (name) => (by = name)));
     if (hasLocks(tree)) await waitForLocks(node, quorumMs);
     return {
@@ -68,11 +68,11 @@ export async function startGuest(
       async stop() {
         if (hasLocks(tree)) await drainLocks(node.scheduler);
         await runProcess(node.scheduler, (self) => stopClusterRoot(self, root));
-        await asking.stop();
+        await connection.stop();
       },
     };
   } catch (error) {
-    await asking.stop();
+    await connection.stop();
     throw error;
   }
 }
@@ -82,20 +82,20 @@ export async function startGuest(
  * names, and no old node is left to tell the guest about them.
  */
 async function followVoter(self: Self, dataDir: string, onVoter: (name: string) => void): Promise<void> {
-  const tell = (name: string): void => {
+  const announce = (name: string): void => {
     castTo(self, CLUSTER, { kind: 'discovered', names: [name], failure: null });
     onVoter(name);
   };
   while (!self.signal.aborted) {
-    await followHolder(dataDir, tell, self.signal).catch(() => undefined);
+    await followHolder(dataDir, announce, self.signal).catch(() => undefined);
     await pause(realEnv, POLL_MS, self.signal);
   }
 }
 
 /** In a first deployment, the command may start before the nodes have bootstrapped the cluster. */
-async function waitForBootstrap(asking: Asking, timeoutMs: number): Promise<ClusterStatus> {
+async function waitForBootstrap(connection: Connection, timeoutMs: number): Promise<ClusterStatus> {
   for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, POLL_MS)) {
-    const status = await statusAt(asking);
+    const status = await statusAt(connection);
     if (status.members.length > 0) return status;
     if (realEnv.now() >= until) throw new CommandError('unreachable', status.waits.join('; '));
   }

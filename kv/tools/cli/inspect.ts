@@ -6,7 +6,7 @@ import { isPid, type LocalNode, type Pid, type ProcessInfo } from '../../../runt
 import { BadArgumentError, describeTerm, pidThread, plainText } from '../../../runtime/internal.ts';
 import { getStatus, Supervisor, type ChildInfo } from '../../../supervisors/index.ts';
 
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 /** Lines of text that the REPL prints without quotes. */
 class Listing {
@@ -114,8 +114,8 @@ async function drawTrees(node: LocalNode, root: Pid | undefined): Promise<string
 /** Resolves to the children in start order, or to null if the supervisor does not reply in time. */
 async function childrenOf(node: LocalNode, supervisor: Pid): Promise<readonly ChildInfo[] | null> {
   const asked = node.run((self) => Supervisor.whichChildren(supervisor, { self }));
-  const patience = node.run((self) => self.receive({ timeoutMs: PATIENCE_MS, otherwise: null }));
-  const list = await Promise.race([asked.catch(() => null), patience]);
+  const timeout = node.run((self) => self.receive({ timeoutMs: TIMEOUT_MS, otherwise: null }));
+  const list = await Promise.race([asked.catch(() => null), timeout]);
   return list === null ? null : [...(list as readonly ChildInfo[])].reverse();
 }
 
@@ -138,11 +138,11 @@ async function describeProcess(node: LocalNode, pid: Pid): Promise<DetailedInfo 
   if (info === undefined) return undefined;
   const detailed = { ...info, thread: pidThread(pid) };
   if (info.kind !== 'server') return detailed;
-  const status = await node.run((self) => getStatus(pid, { self, timeoutMs: PATIENCE_MS })).catch(() => null);
+  const status = await node.run((self) => getStatus(pid, { self, timeoutMs: TIMEOUT_MS })).catch(() => null);
   return status === null ? detailed : { ...detailed, state: status.state };
 }
 
-const FIRST: readonly (readonly [code: string, what: string])[] = [
+const HELP_ROWS: readonly (readonly [code: string, what: string])[] = [
   ['put("apple", 1)', 'writes a write-once key and returns the value that won'],
   ['get("apple"), keys()', 'reads a key; lists all keys'],
   ['kv.set("n", 1)', 'writes a mutable key; kv also has get, update, compareAndSet, delete, list, watch'],
@@ -154,9 +154,9 @@ const FIRST: readonly (readonly [code: string, what: string])[] = [
 
 /** Lists the most useful functions, followed by the names of all `bindings`. */
 export function createHelp(bindings: Readonly<Record<string, unknown>>): Listing {
-  const width = Math.max(...FIRST.map(([code]) => code.length)) + 2;
+  const width = Math.max(...HELP_ROWS.map(([code]) => code.length)) + 2;
   const names = Object.keys(bindings).sort((a, b) => a.localeCompare(b));
-  return new Listing([...FIRST.map(([code, what]) => code.padEnd(width) + what), '', ...wrap(names)]);
+  return new Listing([...HELP_ROWS.map(([code, what]) => code.padEnd(width) + what), '', ...wrap(names)]);
 }
 
 function wrap(names: readonly string[]): string[] {

@@ -2,12 +2,12 @@
 import { hasCode } from '../../../runtime/index.ts';
 import { describeValue, realEnv, sleep } from '../../../runtime/internal.ts';
 import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
-import { listLocks, takeAway, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
+import { listLocks, forceRelease, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
 import { StoreError } from '../../errors.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
-import { printJson, printLines, tell } from './print.ts';
+import { printJson, printLines, printNotice } from './print.ts';
 
 interface Row extends LockStatus {
   /** The key as a user types it. A string has quotes only if it looks like another kind of value. */
@@ -75,12 +75,12 @@ function rowToRelease({ release: name, isForced }: ListCommand, rows: readonly R
 async function releaseRow({ command, release: name, json }: ListCommand, row: Row): Promise<void> {
   const [holders, keptMs] = [holdersIn(row), longestLeaseIn(row)];
   let untilMs = Infinity;
-  await takeAway(KINDS[command], row.key, keptMs, () => {
+  await forceRelease(KINDS[command], row.key, keptMs, () => {
     untilMs = realEnv.now() + keptMs;
-    tell(`Holding ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop.`);
+    printNotice(`Holding ${name} for ${keptMs / 1000} s, so that ${holders} has time to stop.`);
   }).catch((error: unknown) => {
     if (!hasCode(error, 'lock_lost')) throw error;
-    tell(`Lost ${name} early. Its next holder may start before ${holders} has stopped.`);
+    printNotice(`Lost ${name} early. Its next holder may start before ${holders} has stopped.`);
     // Stopping the guest now would release the lock early.
     return sleep(realEnv, Math.max(0, Math.min(keptMs, untilMs - realEnv.now())));
   });

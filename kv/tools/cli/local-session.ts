@@ -4,7 +4,14 @@ import { join } from 'node:path';
 import * as erlang from '../../../runtime/erlang/index.ts';
 import { hasCode, type LocalNode, type Self } from '../../../runtime/index.ts';
 import * as runtime from '../../../runtime/index.ts';
-import { BLOCKED_HERE, createEpmd, logLine, realEnv, tcpTransport, type LogLine } from '../../../runtime/internal.ts';
+import {
+  LOCALLY_BLOCKED,
+  createEpmd,
+  logLine,
+  realEnv,
+  tcpTransport,
+  type LogLine,
+} from '../../../runtime/internal.ts';
 import * as supervisors from '../../../supervisors/index.ts';
 import * as store from '../../index.ts';
 import { checkClusterOptions } from '../../membership/options.ts';
@@ -46,7 +53,7 @@ const NUMBER_MAX = 999;
 const PROBE_MS = 2_000;
 
 /** Applications read these variables. This command always passes the corresponding options, so they have no effect. */
-const UNREAD = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+const IGNORED_VARIABLES = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const directory = dataDirectory(command.dataDir);
@@ -65,7 +72,7 @@ export async function startLocalSession(command: NodeCommand, events: SessionEve
 async function openSession(quorate: Quorate, events: SessionEvents, historyFile: string): Promise<Session> {
   const name = quorate.node.name;
   const log: Log = (event) => events.onLog(...logLine(NODE_LOG, name, event));
-  const variables = UNREAD.filter((variable) => process.env[variable] || process.env[`${variable}_FILE`]);
+  const variables = IGNORED_VARIABLES.filter((variable) => process.env[variable] || process.env[`${variable}_FILE`]);
   if (variables.length > 0) log({ code: 'variables_ignored', variables });
   const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
   await shell.start();
@@ -109,7 +116,7 @@ async function openSession(quorate: Quorate, events: SessionEvents, historyFile:
 
 /** The maximum number of probes. A probe is inconclusive if both nodes dial each other at the same time. */
 const PROBES_MAX = 3;
-const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...BLOCKED_HERE];
+const NOT_RUNNING: readonly string[] = ['unknown_node', 'refused', 'host_unknown', 'host_silent', ...LOCALLY_BLOCKED];
 
 /**
  * Fails the start of a new node if its peers have a different cookie and none of them accepts it. Only outgoing
@@ -117,19 +124,19 @@ const NOBODY_THERE: readonly string[] = ['unknown_node', 'refused', 'host_unknow
  */
 async function refuseOtherCookies(node: LocalNode, others: readonly string[]): Promise<void> {
   const names = others.filter((name) => name !== node.name);
-  let strangers: string[] = [];
+  let wrongCookie: string[] = [];
   for (let round = 0; round < PROBES_MAX; round++) {
     const reasons = await Promise.all(names.map((name) => probe(node, name)));
-    strangers = names.filter((_, i) => reasons[i] === 'bad_cookie');
-    if (strangers.length > 0 || reasons.every((reason) => reason === null || NOBODY_THERE.includes(reason))) break;
+    wrongCookie = names.filter((_, i) => reasons[i] === 'bad_cookie');
+    if (wrongCookie.length > 0 || reasons.every((reason) => reason === null || NOT_RUNNING.includes(reason))) break;
   }
-  if (strangers.length === 0 || node.nodes().some((name) => names.includes(name))) return;
+  if (wrongCookie.length === 0 || node.nodes().some((name) => names.includes(name))) return;
   // A node that has joined a cluster keeps running. It logs the mismatch and waits for its real peers.
   if ((await node.run(() => store.Cluster.status())).cluster !== null) return;
   const same = 'Start all nodes with the same --cookie-file or the same --data-dir.';
   throw new CommandError(
     'wrongCookie',
-    `${strangers.join(', ')} ${strangers.length === 1 ? 'has' : 'have'} a different cookie than ${node.name}. ${same}`,
+    `${wrongCookie.join(', ')} ${wrongCookie.length === 1 ? 'has' : 'have'} a different cookie than ${node.name}. ${same}`,
   );
 }
 

@@ -3,7 +3,7 @@ import { accessSync, constants, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { unescape } from 'node:querystring';
 import { hasCode } from '../../../runtime/index.ts';
-import { makeFolder } from '../../../runtime/internal.ts';
+import { makeDirectory } from '../../../runtime/internal.ts';
 import { assertDataDir } from '../../membership/options.ts';
 import { localDirectory } from '../../node/modes/local-directory.ts';
 import { inspectDataDirectory } from '../../storage/data-directory.ts';
@@ -36,7 +36,7 @@ export function nodeDirectory(directory: string, nodeName: string): string {
 /** Creates the directory if it is missing. Rejects with `state_unusable`. */
 export async function openDataDirectory(directory: string): Promise<void> {
   try {
-    await makeFolder(directory);
+    await makeDirectory(directory);
     accessSync(directory, constants.W_OK | constants.R_OK);
   } catch (error) {
     throw unusable(directory, error);

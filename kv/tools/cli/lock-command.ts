@@ -10,8 +10,8 @@ import { withLock } from '../../coordination/locks/with-lock.ts';
 import { CommandError } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
 import type { LockCommand } from './commands.ts';
-import { exitCodeOf, ProgramGroup } from './program-group.ts';
-import { tell } from './print.ts';
+import { exitCodeOf, ProcessGroup } from './program-group.ts';
+import { printNotice } from './print.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 /** The time between SIGTERM and SIGKILL for the processes that the child leaves behind. */
@@ -40,8 +40,8 @@ export async function runLockCommand(command: LockCommand): Promise<number> {
 }
 
 /** Prints only on a terminal, because cron sends mail for any output. Scripts have the exit code. */
-function tellTerminal(text: string): void {
-  if (process.stderr.isTTY) tell(text);
+function printOnTerminal(text: string): void {
+  if (process.stderr.isTTY) printNotice(text);
 }
 
 class LockedWork {
@@ -49,7 +49,7 @@ class LockedWork {
   readonly #env: Env;
   readonly #waiting: AbortController = new AbortController();
   #interruptedBy: NodeJS.Signals = 'SIGINT';
-  #program: ProgramGroup | null = null;
+  #program: ProcessGroup | null = null;
   #ended: Promise<number> | null = null;
 
   constructor(command: LockCommand, env: Env) {
@@ -72,12 +72,12 @@ class LockedWork {
       ...(isShared ? { mode: 'shared' as const } : {}),
       ...(waitMs === undefined || waitMs === 0 ? {} : { timeoutMs: waitMs }),
     };
-    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => tellTerminal(`Waiting for lock ${key}.`));
+    const waiting = this.#env.setTimer(REPORT_WAIT_AFTER_MS, () => printOnTerminal(`Waiting for lock ${key}.`));
     try {
       return await withLock(key, options, (hold: Hold | null) => {
         waiting.cancel();
         if (hold === null) {
-          tellTerminal(`Lock ${key} is not available.`);
+          printOnTerminal(`Lock ${key} is not available.`);
           return busyCode;
         }
         this.#ended = this.#runUnder(hold);
@@ -87,7 +87,7 @@ class LockedWork {
       if (hasCode(error, 'aborted')) return exitCodeOf(this.#interruptedBy);
       const { message } = error as Error;
       if (hasCode(error, 'timeout')) {
-        tellTerminal(message);
+        printOnTerminal(message);
         return busyCode;
       }
       if (this.#ended === null) throw new CommandError('unreachable', message, error);
@@ -98,14 +98,15 @@ class LockedWork {
   }
 
   async #runUnder(hold: Hold): Promise<number> {
-    const program = new ProgramGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: String(hold.token) });
+    const program = new ProcessGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: String(hold.token) });
     this.#program = program;
     const stopWatching = endBeforeExpiry(program, hold, this.#command.leaseMs, this.#env);
     const code = await program.ended;
     await program.end(LEFT_BEHIND_MS);
     program.close();
     // The message must wait until the child is gone: a write to a full pipe would block the thread that kills it.
-    if (stopWatching()) tell(`Stopped the command, because lock ${this.#command.key} was lost or about to expire.`);
+    if (stopWatching())
+      printNotice(`Stopped the command, because lock ${this.#command.key} was lost or about to expire.`);
     return code;
   }
 }
@@ -115,7 +116,7 @@ class LockedWork {
  * latest. Returns a function that stops watching and returns whether the child was signaled.
  */
 export function endBeforeExpiry(
-  program: Pick<ProgramGroup, 'end'>,
+  program: Pick<ProcessGroup, 'end'>,
   hold: Pick<Hold, 'remainingMs' | 'signal'>,
   leaseMs: number,
   env: Env,

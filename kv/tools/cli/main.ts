@@ -13,9 +13,9 @@ import { realEnv } from '../../../runtime/internal.ts';
 import { runToExitCode, EXIT_CODES } from './exit-codes.ts';
 import { runNodeCommand } from './node-command.ts';
 import { parseCommand } from './options.ts';
-import { tell } from './print.ts';
+import { printNotice } from './print.ts';
 import type { Command } from './commands.ts';
-import { runAskCommand } from './ask-command.ts';
+import { runClusterCommand } from './ask-command.ts';
 import { runBackupCommand } from './backup-command.ts';
 import { runObserveCommand } from './observe-command.ts';
 import { runLockCommand } from './lock-command.ts';
@@ -40,7 +40,7 @@ function run(command: Command): number | Promise<number> {
     case 'resize':
     case 'replace':
     case 'force-reset':
-      return runAskCommand(command);
+      return runClusterCommand(command);
     case 'lock':
       return runLockCommand(command);
     case 'locks':
@@ -65,14 +65,14 @@ function readVersion(): string {
   return (createRequire(import.meta.url)('quorate/package.json') as { version: string }).version;
 }
 
-let isUnwritten = false;
+let hasOutputFailed = false;
 // A write error, such as a full disk, must not stop a node or a command that holds a lock. EPIPE is not a failure,
 // because readers such as `head` close the pipe early.
 process.stderr.on('error', () => undefined);
 process.stdout.on('error', (error: Error) => {
-  if (isUnwritten || hasCode(error, 'EPIPE')) return;
-  isUnwritten = true;
-  tell(`Cannot write to stdout: ${error.message}`);
+  if (hasOutputFailed || hasCode(error, 'EPIPE')) return;
+  hasOutputFailed = true;
+  printNotice(`Cannot write to stdout: ${error.message}`);
   process.once('exit', (code) => (process.exitCode = code || EXIT_CODES.failed.code));
 });
 // `process.exit` would discard output that is still buffered for a pipe.

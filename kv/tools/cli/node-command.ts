@@ -48,7 +48,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   };
   const onSignal = (signal: NodeJS.Signals): void => stopping.abort(signal);
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
-  const given = givenTo(command);
+  const given = scriptOf(command);
   let session: Session | null = null;
   try {
     // The node can still be refused for its cookie after it has logged its start, so that line waits for the session.
@@ -73,7 +73,7 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
 }
 
 /** A pipe is read from the start, so that the exit code after a signal can reflect whether code was left to run. */
-function givenTo({ code, repl }: NodeCommand): Work['given'] {
+function scriptOf({ code, repl }: NodeCommand): Work['given'] {
   if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
   const input = new PassThrough().on('error', () => undefined); // `runPiped` reports the error.
   // `pipeline` would close file descriptor 0, and libuv aborts if that number is later reused for one of its own.
@@ -89,11 +89,11 @@ async function serve(command: Work, session: Session, signal: AbortSignal, onSho
   const { stdin, stdout } = process;
   const { ok, failed } = EXIT_CODES;
   // A signal is the normal way to stop a node, so it fails the command only if code is running or left to run.
-  let isAtWork = false;
+  let isEvaluating = false;
   const { given } = command;
-  const isUndone = (): boolean => isAtWork || typeof given === 'string' || (given?.readableLength ?? 0) > 0;
+  const hasPendingCode = (): boolean => isEvaluating || typeof given === 'string' || (given?.readableLength ?? 0) > 0;
   const aborted = (signal.aborted ? Promise.resolve() : once(signal, 'abort')).then(() =>
-    isUndone() ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
+    hasPendingCode() ? exitCodeOf(signal.reason as NodeJS.Signals) : ok.code,
   );
   if (signal.aborted) return aborted;
   if (command.repl ?? (command.code === undefined && stdin.isTTY && stdout.isTTY)) {
@@ -103,20 +103,20 @@ async function serve(command: Work, session: Session, signal: AbortSignal, onSho
   if (given === null) return aborted;
   await Promise.race([session.waitForQuorum(command.waitMs), aborted]);
   if (signal.aborted) return aborted;
-  const ran = runGiven({ given, json: command.json }, session, signal, (is) => (isAtWork = is));
-  return Promise.race([ran.then((isWell) => (isWell ? ok : failed).code), aborted]);
+  const ran = runScript({ given, json: command.json }, session, signal, (is) => (isEvaluating = is));
+  return Promise.race([ran.then((isOk) => (isOk ? ok : failed).code), aborted]);
 }
 
 /** Resolves to true if neither the code nor any of its timers threw. */
-async function runGiven(
+async function runScript(
   { given, json }: { given: string | Readable; json: boolean },
   session: Session,
   signal: AbortSignal,
-  onWork: (isAtWork: boolean) => void,
+  onWork: (isEvaluating: boolean) => void,
 ): Promise<boolean> {
   const { stdout, stderr } = process;
   let strays = 0;
-  let breakOff: (() => void) | undefined;
+  let abortLine: (() => void) | undefined;
   const evaluator = new Evaluator({
     bindings: session.bindings,
     runInside: (fn) => session.runInside(fn),
@@ -125,7 +125,7 @@ async function runGiven(
       stderr.write(`Uncaught asynchronous error: ${plainLines(stringOf(error))}\n`);
       // The running line may be waiting for the work that failed. The run is aborted, so that later lines cannot
       // overtake it.
-      breakOff?.();
+      abortLine?.();
     },
   });
   const colors = !json && stdout.isTTY;
@@ -133,7 +133,7 @@ async function runGiven(
     signal.throwIfAborted();
     onWork(true);
     const evaluation = await new Promise<Evaluation>((resolve, reject) => {
-      breakOff = () =>
+      abortLine = () =>
         reject(new CommandError('failed', `Aborted ${describeValue(code.trim())}. The remaining lines were not run.`));
       void evaluator.evaluate(code).then(resolve);
     });

@@ -3,24 +3,24 @@
  * node, and runs until it is interrupted.
  */
 import { hasCode } from '../../../runtime/index.ts';
-import type { NodeFigures } from '../../node/dashboard/answers.ts';
+import type { NodeReport } from '../../node/dashboard/answers.ts';
 import { Collector } from '../../node/dashboard/collect.ts';
-import { serveObserver } from '../../node/dashboard/observe.ts';
+import { startDashboard } from '../../node/dashboard/observe.ts';
 import type { BucketSpec } from '../../node/cluster-tree.ts';
-import type { Asking } from './asking.ts';
+import type { Connection } from './asking.ts';
 import type { ObserveCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
-export async function runObserveCommand({ serve, mayAct, json, ...asked }: ObserveCommand): Promise<number> {
+export async function runObserveCommand({ serve, mayAct, json, ...target }: ObserveCommand): Promise<number> {
   const isInterrupted = new Promise<void>((resolve) => {
     for (const signal of SIGNALS) process.once(signal, () => resolve());
   });
-  const guest = await startGuest(asked, bucketsOf);
+  const guest = await startGuest(target, bucketsOf);
   try {
-    const page = await serveObserver(guest.node, guest.by, { ...serve, actions: mayAct });
+    const page = await startDashboard(guest.node, guest.by, { ...serve, actions: mayAct });
     process.stdout.write(json ? `${JSON.stringify({ url: page.url })}\n` : `${page.url}\n`);
     process.stderr.write('quorate: Open this URL in a browser. Press Ctrl-C to stop the dashboard.\n');
     await isInterrupted;
@@ -36,8 +36,8 @@ export async function runObserveCommand({ serve, mayAct, json, ...asked }: Obser
 }
 
 /** Returns the buckets that the contacted node runs. */
-async function bucketsOf({ node, name }: Asking): Promise<readonly BucketSpec[]> {
-  const report = await new Collector(node.scheduler, () => name).ask<NodeFigures>(name, { kind: 'report' });
+async function bucketsOf({ node, name }: Connection): Promise<readonly BucketSpec[]> {
+  const report = await new Collector(node.scheduler, () => name).ask<NodeReport>(name, { kind: 'report' });
   if (report.ok) return report.value.buckets.map(({ bucket }) => ({ bucket }));
   const why = {
     no_reporter: 'it is still starting, or is not a quorate node',

@@ -9,21 +9,21 @@ import { readPeers } from '../../node/modes/peers.ts';
 import { peersOf } from '../../node/settings.ts';
 import { VOTERS_MAX } from '../../paxos/quorum.ts';
 import type {
-  AskCommand,
-  AskedNode,
+  ClusterCommand,
+  TargetNode,
   Command,
   ListCommand,
   LockCommand,
   NodeCommand,
   SchedulesCommand,
-  Serve,
+  ServeAddress,
 } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 
 const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
 
 /** Parses `PORT` or `HOST:PORT`, with an IPv6 address in brackets. Returns null for anything else. */
-function readServe(value: string): Serve | null {
+function readServe(value: string): ServeAddress | null {
   const [, bracketed, plain, port] = /^(?:(?:\[([\da-f:]+)\]|([\w.-]+)):)?(\d{1,5})$/i.exec(value) ?? [];
   if (port === undefined || Number(port) > 65_535) return null;
   const host = bracketed ?? plain;
@@ -31,14 +31,14 @@ function readServe(value: string): Serve | null {
 }
 
 /** Returns a validator for integers in an inclusive range. */
-function whole(least: number, most: number): (value: string) => string | undefined {
+function integerBetween(least: number, most: number): (value: string) => string | undefined {
   return (value) => {
     const fits = /^\d{1,9}$/.test(value) && Number(value) >= least && Number(value) <= most;
     return fits ? undefined : `must be an integer from ${least} to ${most}`;
   };
 }
 
-const filled = (value: string): string | undefined => (value === '' ? 'must be a path' : undefined);
+const nonEmptyPath = (value: string): string | undefined => (value === '' ? 'must be a path' : undefined);
 
 const nodeName = (value: string): string | undefined =>
   NODE_NAME.test(value) ? undefined : 'must be a node name like n1@127.0.0.1';
@@ -75,7 +75,7 @@ export const COMMANDS = [
 type CommandName = (typeof COMMANDS)[number];
 
 const LIST: readonly CommandName[] = ['locks', 'singletons'];
-const ANSWERED: readonly CommandName[] = [
+const WITH_JSON: readonly CommandName[] = [
   ...LIST,
   'schedules',
   'observe',
@@ -86,7 +86,7 @@ const ANSWERED: readonly CommandName[] = [
   'backup',
   'restore',
 ];
-const ASK: readonly CommandName[] = ['lock', ...ANSWERED];
+const CLIENT_COMMANDS: readonly CommandName[] = ['lock', ...WITH_JSON];
 
 export interface OptionRow {
   readonly name: string;
@@ -108,35 +108,35 @@ export const OPTIONS: readonly OptionRow[] = [
     name: 'name',
     value: 'NAME',
     help: 'name or HOST:PORT of the node to start or contact (default: a local node)',
-    commands: ['node', ...ASK],
+    commands: ['node', ...CLIENT_COMMANDS],
     check: nodeOrAddress,
   },
   {
     name: 'cookie',
     value: 'TEXT',
     help: 'shared secret of the cluster (default: generated at the first start)',
-    commands: ['node', ...ASK],
+    commands: ['node', ...CLIENT_COMMANDS],
     check: (value) => (value === '' ? 'must be a non-empty string' : undefined),
   },
   {
     name: 'cookie-file',
     value: 'FILE',
     help: 'file with the cookie; or set QUORATE_COOKIE or QUORATE_COOKIE_FILE',
-    commands: ['node', ...ASK],
-    check: filled,
+    commands: ['node', ...CLIENT_COMMANDS],
+    check: nonEmptyPath,
   },
   {
     name: 'cluster-size',
     value: 'N',
     help: 'number of voters (default: 3)',
     commands: ['node'],
-    check: whole(1, VOTERS_MAX),
+    check: integerBetween(1, VOTERS_MAX),
   },
   {
     name: 'peers',
     value: 'LIST',
     help: 'HOST:PORT,..., dns:NAME or srv:NAME (default: n1 to n<cluster size>)',
-    commands: ['node', ...ASK],
+    commands: ['node', ...CLIENT_COMMANDS],
     check: peerList,
   },
   {
@@ -150,16 +150,16 @@ export const OPTIONS: readonly OptionRow[] = [
     name: 'port',
     value: 'PORT',
     help: 'port of the node to start (default: a free port) or to contact',
-    commands: ['node', ...ASK],
-    check: whole(1, 65_535),
+    commands: ['node', ...CLIENT_COMMANDS],
+    check: integerBetween(1, 65_535),
   },
   { name: 'no-epmd', help: 'do not use EPMD; all nodes listen on the same --port', commands: ['node'] },
   {
     name: 'data-dir',
     value: 'DIR',
     help: 'directory in which nodes store their keys and cluster membership',
-    commands: ['node', 'reset', ...ASK],
-    check: filled,
+    commands: ['node', 'reset', ...CLIENT_COMMANDS],
+    check: nonEmptyPath,
   },
   {
     name: 'storage',
@@ -173,7 +173,7 @@ export const OPTIONS: readonly OptionRow[] = [
     value: 'MS',
     help: 'timeout for a quorum (5000), a change (60000) or a lock (none)',
     commands: ['node', 'resize', 'replace', 'lock'],
-    check: whole(0, 3_600_000),
+    check: integerBetween(0, 3_600_000),
   },
   { name: 'skip-stopped', help: 'leave out buckets that no node runs, instead of failing', commands: ['backup'] },
   { name: 'if-available', help: 'do not wait for the lock', commands: ['lock'] },
@@ -183,21 +183,21 @@ export const OPTIONS: readonly OptionRow[] = [
     value: 'N',
     help: 'use the lock as a semaphore with N permits',
     commands: ['lock'],
-    check: whole(1, 999_999_999),
+    check: integerBetween(1, 999_999_999),
   },
   {
     name: 'lease',
     value: 'MS',
     help: `lease duration; the lock expires this long after a failure (default: ${LEASE_MS_DEFAULT})`,
     commands: ['lock'],
-    check: whole(LEASE_MS_MIN, 3_600_000),
+    check: integerBetween(LEASE_MS_MIN, 3_600_000),
   },
   {
     name: 'conflict-exit-code',
     value: 'N',
     help: `exit code if the lock is not available (default: ${EXIT_CODES.notFree.code})`,
     commands: ['lock'],
-    check: whole(0, 255),
+    check: integerBetween(0, 255),
   },
   {
     name: 'release',
@@ -231,7 +231,7 @@ export const OPTIONS: readonly OptionRow[] = [
     commands: ['force-reset'],
     check: nodeNames,
   },
-  { name: 'json', help: 'print events and results as JSON lines', commands: ['tour', 'node', ...ANSWERED] },
+  { name: 'json', help: 'print events and results as JSON lines', commands: ['tour', 'node', ...WITH_JSON] },
   { name: 'help', help: 'print this help', commands: COMMANDS },
   { name: 'version', help: 'print the version', commands: COMMANDS },
 ];
@@ -283,13 +283,13 @@ function parseNumber(given: readonly string[]): number | 'next' {
   if (given.length > 1) refuse(`node takes one number, not ${given.join(' ')}`);
   const number = given[0] ?? refuse('node needs a number, or _ for the next free number');
   if (number === '_') return 'next';
-  const problem = whole(1, NODE_NUMBER_MAX)(number);
+  const problem = integerBetween(1, NODE_NUMBER_MAX)(number);
   return problem === undefined
     ? Number(number)
     : refuse(`the node number ${problem}, or _, not ${JSON.stringify(number)}`);
 }
 
-const parsePeers = ({ peers }: Values): AskedNode['peers'] => (typeof peers === 'string' ? peersOf(peers) : undefined);
+const parsePeers = ({ peers }: Values): TargetNode['peers'] => (typeof peers === 'string' ? peersOf(peers) : undefined);
 
 const replChoice = (values: Values): boolean | undefined =>
   values['repl'] === true ? true : values['no-repl'] === true ? false : undefined;
@@ -304,34 +304,34 @@ export function parseCommand(args: readonly string[]): Command {
   checkValues(command, values);
   switch (command) {
     case 'tour':
-      refuseMore(command, rest);
+      refuseExtraArguments(command, rest);
       return { command, json: values['json'] === true, repl: replChoice(values) };
     case 'reset':
-      refuseMore(command, rest);
+      refuseExtraArguments(command, rest);
       return { command, dataDir: text(values, 'data-dir') };
     case 'status':
     case 'resize':
     case 'replace':
     case 'force-reset':
-      return parseAsk(command, rest, values);
+      return parseClusterCommand(command, rest, values);
     case 'lock':
       return parseLock(rest, values, args);
     case 'locks':
     case 'singletons':
-      refuseMore(command, rest);
+      refuseExtraArguments(command, rest);
       return parseList(command, values);
     case 'schedules':
-      return { command, act: parseAct(rest), ...asking(values) };
+      return { command, act: parseAct(rest), ...targetWithOutput(values) };
     case 'backup':
     case 'restore': {
       const [file = '', ...more] = rest;
       if (file === '' || more.length > 0) refuse(`${command} takes one file name`);
-      return { command, file, skipsStopped: values['skip-stopped'] === true, ...asking(values) };
+      return { command, file, skipsStopped: values['skip-stopped'] === true, ...targetWithOutput(values) };
     }
     case 'observe': {
-      refuseMore(command, rest);
+      refuseExtraArguments(command, rest);
       const serve = readServe(text(values, 'serve') ?? '');
-      return { command, ...asking(values), serve, mayAct: values['actions'] === true };
+      return { command, ...targetWithOutput(values), serve, mayAct: values['actions'] === true };
     }
     case 'node':
       return parseNode(rest, values);
@@ -342,11 +342,11 @@ function isCommand(word: string): word is CommandName {
   return (COMMANDS as readonly string[]).includes(word);
 }
 
-function refuseMore(command: CommandName, rest: readonly string[]): void {
+function refuseExtraArguments(command: CommandName, rest: readonly string[]): void {
   if (rest.length > 0) refuse(`unexpected argument for ${command}: ${rest.join(' ')}`);
 }
 
-const askedNode = (values: Values): AskedNode => ({
+const targetNode = (values: Values): TargetNode => ({
   port: values['port'] === undefined ? undefined : Number(values['port']),
   name: peerName(values['name']) ?? undefined,
   peers: parsePeers(values),
@@ -355,8 +355,8 @@ const askedNode = (values: Values): AskedNode => ({
   dataDir: text(values, 'data-dir'),
 });
 
-const asking = (values: Values): AskedNode & { readonly json: boolean } => ({
-  ...askedNode(values),
+const targetWithOutput = (values: Values): TargetNode & { readonly json: boolean } => ({
+  ...targetNode(values),
   json: values['json'] === true,
 });
 
@@ -367,7 +367,7 @@ function parseLock([key = '', ...run]: readonly string[], values: Values, args: 
   const [permits, wait] = [text(values, 'permits'), text(values, 'wait')];
   return {
     command: 'lock',
-    ...askedNode(values),
+    ...targetNode(values),
     key,
     run,
     permits: permits === undefined ? undefined : Number(permits),
@@ -381,7 +381,7 @@ function parseLock([key = '', ...run]: readonly string[], values: Values, args: 
 
 function parseList(command: ListCommand['command'], values: Values): ListCommand {
   const [release, isForced] = [text(values, 'release'), values['force'] === true];
-  return { command, ...asking(values), release, isForced };
+  return { command, ...targetWithOutput(values), release, isForced };
 }
 
 const ACTS = ['run', 'pause', 'resume'] as const;
@@ -395,34 +395,38 @@ function parseAct([act, name = '', ...more]: readonly string[]): SchedulesComman
   return { kind, name };
 }
 
-function parseAsk(command: AskCommand['command'], rest: readonly string[], values: Values): AskCommand {
-  const asked = asking(values);
+function parseClusterCommand(
+  command: ClusterCommand['command'],
+  rest: readonly string[],
+  values: Values,
+): ClusterCommand {
+  const target = targetWithOutput(values);
   const waitMs = Number(values['wait'] ?? 60_000);
   const [first = '', second = '', ...more] = rest;
   switch (command) {
     case 'status': {
-      refuseMore(command, rest.slice(1));
+      refuseExtraArguments(command, rest.slice(1));
       const problem = rest.length === 0 ? undefined : nodeOrAddress(first);
       if (problem !== undefined) refuse(`the node for status ${problem}, not ${JSON.stringify(first)}`);
-      return { command, ...asked, name: peerName(first) ?? asked.name };
+      return { command, ...target, name: peerName(first) ?? target.name };
     }
     case 'resize': {
-      const problem = whole(1, VOTERS_MAX)(first);
+      const problem = integerBetween(1, VOTERS_MAX)(first);
       if (problem !== undefined) return refuse(`the size for resize ${problem}, not ${JSON.stringify(first)}`);
-      refuseMore(command, rest.slice(1));
-      return { command, ...asked, clusterSize: Number(first), waitMs };
+      refuseExtraArguments(command, rest.slice(1));
+      return { command, ...target, clusterSize: Number(first), waitMs };
     }
     case 'replace': {
       if (more.length > 0 || [first, second].some((name) => nodeName(name) !== undefined))
         return refuse('replace takes two node names: the current voter and its replacement');
-      return { command, ...asked, leaving: first, joining: second, waitMs };
+      return { command, ...target, leaving: first, joining: second, waitMs };
     }
     case 'force-reset': {
-      refuseMore(command, rest);
+      refuseExtraArguments(command, rest);
       const cluster =
         text(values, 'cluster') ?? refuse('force-reset requires --cluster with the cluster id from quorate status');
       const members = text(values, 'members') ?? refuse('force-reset requires --members with the surviving nodes');
-      return { command, ...asked, cluster, members: members.split(',') };
+      return { command, ...target, cluster, members: members.split(',') };
     }
   }
 }

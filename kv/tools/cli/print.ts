@@ -17,6 +17,6 @@ export function printJson(value: unknown): void {
 }
 
 /** Prints a progress or error message to stderr. */
-export function tell(text: string): void {
+export function printNotice(text: string): void {
   process.stderr.write(`quorate: ${plainLines(text, Infinity)}\n`);
 }

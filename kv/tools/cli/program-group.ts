@@ -13,12 +13,12 @@ import { pause } from '../../common/waiting.ts';
  * stdin then closes without a second line, this command was killed, and the script kills all groups of the child's
  * session.
  */
-const GUARD = `read -r group && ! read -r word || exit
+const WATCHDOG = `read -r group && ! read -r word || exit
 kill -s KILL -- "-$group"
 LC_ALL=C grep -hsF " $group " /proc/[0-9]*/stat | while read -r stat; do
   set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
 done`;
-const LOOK_MS = 10;
+const POLL_MS = 10;
 /** The exit codes of POSIX shells. */
 const NOT_FOUND = 127;
 const NOT_RUNNABLE = 126;
@@ -28,27 +28,27 @@ export function exitCodeOf(signal: NodeJS.Signals): number {
   return BY_SIGNAL + constants.signals[signal];
 }
 
-export class ProgramGroup {
+export class ProcessGroup {
   /** Resolves to the child's exit code, as a shell would report it. Its descendants may still be running. */
   readonly ended: Promise<number>;
   readonly #env: Env;
   /** The child's pid, which is also the id of its group and session. Undefined if the child could not be started. */
   #pid: number | undefined;
-  readonly #guard: ChildProcess;
+  readonly #watchdog: ChildProcess;
 
   constructor(env: Env, [program = '', ...args]: readonly string[], variables: NodeJS.ProcessEnv) {
     this.#env = env;
-    this.#guard = spawn('sh', ['-c', GUARD], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
-    this.#guard.on('error', () =>
+    this.#watchdog = spawn('sh', ['-c', WATCHDOG], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    this.#watchdog.on('error', () =>
       process.stderr.write('quorate: Cannot start sh, so the command will keep running if quorate is killed.\n'),
     );
-    this.#guard.unref();
+    this.#watchdog.unref();
     // The watchdog may have been killed.
-    this.#guard.stdin?.on('error', () => undefined);
+    this.#watchdog.stdin?.on('error', () => undefined);
     this.ended = new Promise<number>((resolve, reject) => {
       const child = spawn(program, args, { detached: true, stdio: 'inherit', env: { ...process.env, ...variables } });
       this.#pid = child.pid;
-      if (child.pid !== undefined) this.#guard.stdin?.write(`${child.pid}\n`);
+      if (child.pid !== undefined) this.#watchdog.stdin?.write(`${child.pid}\n`);
       child.once('error', reject).once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
     }).catch((error: Error) => {
       const isMissing = hasCode(error, 'ENOENT') || program === '';
@@ -71,20 +71,20 @@ export class ProgramGroup {
       groups.filter((group) => killGroup(group, signal));
     // Scanning /proc is slow on a busy machine, so the child's own group is signaled before the scan.
     const first = withinMs > 0 ? 'SIGTERM' : 'SIGKILL';
-    let left = [...killAll([leader], first), ...killAll(furtherGroups(leader), first)];
+    let left = [...killAll([leader], first), ...killAll(otherGroups(leader), first)];
     while (left.length > 0 && this.#env.now() < deadline) {
-      await pause(this.#env, Math.min(LOOK_MS, deadline - this.#env.now()));
+      await pause(this.#env, Math.min(POLL_MS, deadline - this.#env.now()));
       left = killAll(left, 0);
-      if (left.length === 0) left = killAll(furtherGroups(leader), 0);
+      if (left.length === 0) left = killAll(otherGroups(leader), 0);
     }
     if (left.length === 0) return;
     killAll(left, 'SIGKILL');
-    killAll(furtherGroups(leader), 'SIGKILL');
+    killAll(otherGroups(leader), 'SIGKILL');
   }
 
   /** Dismisses the watchdog. Call this after the child has been stopped. */
   close(): void {
-    this.#guard.stdin?.end(this.#pid === undefined ? '' : 'over\n');
+    this.#watchdog.stdin?.end(this.#pid === undefined ? '' : 'over\n');
   }
 }
 
@@ -101,7 +101,7 @@ function killGroup(group: number, signal: NodeJS.Signals | 0): boolean {
  * The other process groups in the leader's session, such as those that `timeout` and shells with job control create.
  * They are read from proc(5), so they are found only on Linux.
  */
-function furtherGroups(leader: number): number[] {
+function otherGroups(leader: number): number[] {
   const groups = new Set<number>();
   for (const pid of unlessGone(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? []) {
     const stat = unlessGone(() => readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? '';

@@ -7,7 +7,7 @@ import { StoreError } from '../../errors.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
-import { printJson, printLines, tell } from './print.ts';
+import { printJson, printLines, printNotice } from './print.ts';
 
 const PAST_TICKS_SHOWN = 5;
 /** An idle instance starts a tick within a second, so a tick that is this late suggests that no instance is running. */
@@ -33,8 +33,8 @@ export async function runSchedulesCommand({ act, json, ...options }: SchedulesCo
 
 async function runNow(name: string): Promise<void> {
   if ((await cron.list()).some((schedule) => schedule.name === name))
-    tell(`Running ${name} and waiting for it to end.`);
-  const { tick, outcome, error } = await runAndWait(name, {}, () => tell(noInstance(name)));
+    printNotice(`Running ${name} and waiting for it to end.`);
+  const { tick, outcome, error } = await runAndWait(name, {}, () => printNotice(noInstance(name)));
   if (outcome !== 'done') throw new CommandError('refused', `${tick} ${outcome}${error === null ? '' : `: ${error}`}`);
 }
 

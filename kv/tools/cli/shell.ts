@@ -15,7 +15,7 @@ export interface Reply {
 export function describeEvaluation(evaluation: Evaluation, colors: boolean): Reply {
   switch (evaluation.kind) {
     case 'value':
-      return { kind: 'value', text: evaluation.value === undefined ? '' : shown(evaluation.value, colors) };
+      return { kind: 'value', text: evaluation.value === undefined ? '' : formatValue(evaluation.value, colors) };
     case 'error':
       return { kind: 'error', text: describeThrown(evaluation.error, colors) };
     case 'incomplete':
@@ -24,7 +24,7 @@ export function describeEvaluation(evaluation: Evaluation, colors: boolean): Rep
 }
 
 /** Values are untrusted. A value with control characters is escaped and printed without colors. */
-function shown(value: unknown, colors: boolean): string {
+function formatValue(value: unknown, colors: boolean): string {
   const options = { depth: 8, breakLength: 120 };
   const text = inspect(value, options);
   return colors && plain(text) === text ? inspect(value, { ...options, colors }) : plain(text);
@@ -36,7 +36,7 @@ function plain(text: string): string {
 
 /** An error with a `code` is printed without its stack trace, because its message explains the problem. */
 function describeThrown(thrown: unknown, colors: boolean): string {
-  if (!(thrown instanceof Error)) return `Uncaught ${shown(thrown, colors)}`;
+  if (!(thrown instanceof Error)) return `Uncaught ${formatValue(thrown, colors)}`;
   return plain(
     'code' in thrown ? `${thrown.name} [${String(thrown.code)}]: ${thrown.message}` : (thrown.stack ?? String(thrown)),
   );
@@ -87,16 +87,16 @@ export async function runPiped(evaluate: Evaluate, input: Readable, options: Pip
   const { output, signal, mayBeQuoted } = options;
   if (input.errored !== null) throw input.errored;
   let pending = '';
-  let allWell = true;
+  let isOk = true;
   for await (const line of createInterface({ input, signal, crlfDelay: Infinity })) {
     const code = pending === '' ? (mayBeQuoted ? unquote(line) : line) : `${pending}\n${line}`;
     if (code.trim() === '') continue;
     const reply = await evaluate(code);
     pending = reply.kind === 'incomplete' ? code : '';
-    if (reply.kind === 'error') allWell = false;
+    if (reply.kind === 'error') isOk = false;
     if (reply.kind !== 'incomplete') output.reply(reply);
   }
-  if (pending === '') return allWell;
+  if (pending === '') return isOk;
   output.reply({ kind: 'error', text: `Incomplete statement at the end of the input: ${pending}` });
   return false;
 }

@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
 import { start, type REPLEval, type REPLServer } from 'node:repl';
 import type { Readable, Writable } from 'node:stream';
 import { isPlain } from '../../../runtime/internal.ts';
-import { bindGlobals, runTyped } from './evaluator.ts';
+import { bindGlobals, awaitResults } from './evaluator.ts';
 import type { Session } from './local-session.ts';
 
 /** Receives the function that prints a line above the prompt. */
@@ -37,25 +37,25 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   });
   bindGlobals(server, interruptible(session.bindings));
   noteInterrupts(server);
-  runTyped(server, (fn) => session.runInside(() => interruptibly(fn)));
+  awaitResults(server, (fn) => session.runInside(() => interruptibly(fn)));
   const show = (line: string): void => {
     output.write(server.terminal ? `\r\x1b[K${line}\n` : `${line}\n`);
     server.displayPrompt(true);
   };
-  const folder = dirname(session.historyFile);
+  const directory = dirname(session.historyFile);
   // The REPL also works without a history, so errors are ignored.
-  if (server.terminal && isPrivate(folder)) server.setupHistory(session.historyFile, () => {});
-  else if (server.terminal && existsSync(folder))
-    show(`The REPL history is disabled, because other users can write to ${folder}.`);
+  if (server.terminal && isPrivate(directory)) server.setupHistory(session.historyFile, () => {});
+  else if (server.terminal && existsSync(directory))
+    show(`The REPL history is disabled, because other users can write to ${directory}.`);
   onShow(show);
   signal.addEventListener('abort', () => server.close(), { once: true });
   return new Promise((resolve) => server.once('exit', () => resolve()));
 }
 
 /** In a shared directory, another user could replace the history file with a symlink, which Node.js would follow. */
-function isPrivate(folder: string): boolean {
+function isPrivate(directory: string): boolean {
   try {
-    const { uid, mode } = statSync(folder);
+    const { uid, mode } = statSync(directory);
     return process.getuid === undefined || (uid === process.getuid() && (mode & 0o022) === 0);
   } catch {
     return false;

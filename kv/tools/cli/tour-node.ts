@@ -15,17 +15,17 @@ const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 5_000;
 
 /** The number of a node, and the settings that it shares with the other nodes of the tour. */
-export interface NodePlace {
+export interface NodeSettings {
   readonly number: number;
   /** The nodes also share their cookie through this directory, because all users can read command lines. */
   readonly dataDir: string;
   readonly epmdPort: number;
 }
 
-export interface TourNodeOptions extends NodePlace {
+export interface TourNodeOptions extends NodeSettings {
   readonly env: Env;
   /** Receives the node's log lines. */
-  readonly onNews: (line: string) => void;
+  readonly onLog: (line: string) => void;
 }
 
 interface NodeLine {
@@ -39,21 +39,21 @@ export class TourNode {
   readonly number: number;
   readonly #child: ChildProcess;
   readonly #env: Env;
-  readonly #onNews: (line: string) => void;
+  readonly #onLog: (line: string) => void;
   readonly #waiting: { resolve: (reply: Reply) => void; reject: (error: Error) => void }[] = [];
   readonly #exited: Promise<void>;
   #onStarted: (() => void) | null = null;
-  #complaints = '';
+  #stderr = '';
   #isRunning = true;
 
   constructor(options: TourNodeOptions) {
     this.number = options.number;
     this.#env = options.env;
-    this.#onNews = options.onNews;
+    this.#onLog = options.onLog;
     this.#child = spawnNode(options, ['--json', '--wait', '0'], 'pipe');
     // Writing to a killed node fails. The error is ignored, because `#onExit` reports the exit.
     this.#child.stdin?.on('error', () => {});
-    this.#child.stderr?.on('data', (chunk: Buffer) => (this.#complaints += String(chunk)));
+    this.#child.stderr?.on('data', (chunk: Buffer) => (this.#stderr += String(chunk)));
     if (this.#child.stdout !== null) {
       createInterface({ input: this.#child.stdout }).on('line', (line) => this.#onLine(JSON.parse(line) as NodeLine));
     }
@@ -109,7 +109,7 @@ export class TourNode {
 
   #onLine(line: NodeLine): void {
     if (line.event === 'started') this.#onStarted?.();
-    else if (line.event === 'log') this.#onNews(`${line.node} ${line.text}`);
+    else if (line.event === 'log') this.#onLog(`${line.node} ${line.text}`);
     else if (line.event === 'reply')
       this.#waiting.shift()?.resolve({ kind: line.kind ?? 'value', text: line.text ?? '' });
   }
@@ -120,21 +120,21 @@ export class TourNode {
   }
 
   #failure(what: string): CommandError {
-    const complaint = this.#complaints.trim().split('\n').at(-1) ?? '';
-    return new CommandError('failed', `Node n${this.number} ${what}${complaint === '' ? '' : `: ${complaint}`}`);
+    const lastLine = this.#stderr.trim().split('\n').at(-1) ?? '';
+    return new CommandError('failed', `Node n${this.number} ${what}${lastLine === '' ? '' : `: ${lastLine}`}`);
   }
 }
 
-function spawnNode(place: NodePlace, extra: readonly string[], stdio: 'pipe' | 'inherit'): ChildProcess {
-  const { number, dataDir, epmdPort } = place;
+function spawnNode(settings: NodeSettings, extra: readonly string[], stdio: 'pipe' | 'inherit'): ChildProcess {
+  const { number, dataDir, epmdPort } = settings;
   const args = ['node', String(number), '--data-dir', dataDir, ...extra];
   const environment = { ...process.env, ERL_EPMD_PORT: String(epmdPort) };
   return spawn(process.execPath, [PROGRAM, ...args], { stdio, env: environment });
 }
 
 /** Runs a node with a REPL on this terminal. Resolves when the node exits. Aborting `signal` stops the node. */
-export function runNodeOnTerminal(place: NodePlace, signal: AbortSignal): Promise<void> {
-  const child = spawnNode(place, ['--repl'], 'inherit');
+export function runNodeOnTerminal(settings: NodeSettings, signal: AbortSignal): Promise<void> {
+  const child = spawnNode(settings, ['--repl'], 'inherit');
   signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });
   return new Promise((resolve) => child.once('close', () => resolve()));
 }

@@ -12,7 +12,7 @@ import type { Env } from '../../../runtime/index.ts';
 import { sleep } from '../../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
 import type { Reply } from './shell.ts';
-import { runNodeOnTerminal, TourNode, type NodePlace } from './tour-node.ts';
+import { runNodeOnTerminal, TourNode, type NodeSettings } from './tour-node.ts';
 import type { TourAction } from './tour-steps.ts';
 
 export interface CheckResult {
@@ -61,11 +61,11 @@ export function createJsonReport(out: Writable): TourReport {
 }
 
 /** The delay before a check is retried. */
-const AGAIN_MS = 50;
+const RETRY_MS = 50;
 
 type Check = Extract<TourAction, { kind: 'check' }>;
 
-function makeFolder(): string {
+function createDirectory(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'quorate-tour-'));
   } catch (error) {
@@ -77,17 +77,17 @@ function makeFolder(): string {
 export class Tour {
   readonly #env: Env;
   readonly #report: TourReport;
-  readonly #folder = makeFolder();
+  readonly #directory = createDirectory();
   readonly #nodes = new Map<number, TourNode>();
-  readonly #leaving = new AbortController();
+  readonly #interrupt = new AbortController();
   readonly #onExit = (): void => this.#cleanNow();
-  #onNews: (line: string) => void;
+  #onLog: (line: string) => void;
   #epmdPort = 0;
 
   constructor(env: Env, report: TourReport) {
     this.#env = env;
     this.#report = report;
-    this.#onNews = (line) => report.news(line);
+    this.#onLog = (line) => report.news(line);
     process.once('exit', this.#onExit);
   }
 
@@ -97,15 +97,15 @@ export class Tour {
    */
   async run(steps: readonly TourAction[]): Promise<boolean> {
     try {
-      return await this.#walk(steps);
+      return await this.#runSteps(steps);
     } catch (error) {
       // An interrupt kills the nodes, so it is the real cause of this error.
-      if (this.#leaving.signal.aborted) throw new CommandError('interrupted', 'The tour was interrupted.');
+      if (this.#interrupt.signal.aborted) throw new CommandError('interrupted', 'The tour was interrupted.');
       throw error;
     }
   }
 
-  async #walk(steps: readonly TourAction[]): Promise<boolean> {
+  async #runSteps(steps: readonly TourAction[]): Promise<boolean> {
     this.#epmdPort = await findFreePort();
     const results: CheckResult[] = [];
     let stepNumber = 0;
@@ -124,8 +124,8 @@ export class Tour {
   }
 
   async start(number: number): Promise<TourNode> {
-    this.#leaving.signal.throwIfAborted();
-    const node = new TourNode({ ...this.#place(number), env: this.#env, onNews: (line) => this.#onNews(line) });
+    this.#interrupt.signal.throwIfAborted();
+    const node = new TourNode({ ...this.#place(number), env: this.#env, onLog: (line) => this.#onLog(line) });
     this.#nodes.set(number, node);
     await node.started();
     return node;
@@ -135,15 +135,15 @@ export class Tour {
    * Starts a node with a REPL on this terminal, and mutes the logs of the other nodes. Resolves when the REPL closes.
    */
   startOnTerminal(number: number): Promise<void> {
-    this.#onNews = () => {};
-    return runNodeOnTerminal(this.#place(number), this.#leaving.signal);
+    this.#onLog = () => {};
+    return runNodeOnTerminal(this.#place(number), this.#interrupt.signal);
   }
 
   /** Stops all nodes and removes the temporary directory. */
   async close(): Promise<void> {
     await this.stopNodes();
     process.off('exit', this.#onExit);
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   async stopNodes(): Promise<void> {
@@ -153,12 +153,12 @@ export class Tour {
 
   /** Kills all nodes, which makes `run` reject with `interrupted`. */
   interrupt(): void {
-    this.#leaving.abort();
+    this.#interrupt.abort();
     for (const node of this.#nodes.values()) node.killNow();
   }
 
-  #place(number: number): NodePlace {
-    return { number, dataDir: join(this.#folder, 'state'), epmdPort: this.#epmdPort };
+  #place(number: number): NodeSettings {
+    return { number, dataDir: join(this.#directory, 'state'), epmdPort: this.#epmdPort };
   }
 
   async #kill(number: number): Promise<void> {
@@ -173,7 +173,7 @@ export class Tour {
       const elapsedMs = this.#env.now() - begin;
       const passed = actual === expected;
       if (passed || elapsedMs >= withinMs) return { node, code, expected, actual, passed, elapsedMs };
-      await sleep(this.#env, AGAIN_MS);
+      await sleep(this.#env, RETRY_MS);
     }
   }
 
@@ -182,7 +182,7 @@ export class Tour {
     try {
       reply = await this.#nodeOf(number).evaluate(code);
     } catch (error) {
-      if (this.#leaving.signal.aborted) throw error;
+      if (this.#interrupt.signal.aborted) throw error;
       return (error as Error).message;
     }
     return reply.kind === 'value' ? reply.text : (reply.text.split('\n')[0] ?? '');
@@ -195,9 +195,9 @@ export class Tour {
   }
 
   #cleanNow(): void {
-    this.#leaving.abort();
+    this.#interrupt.abort();
     for (const node of this.#nodes.values()) node.killNow();
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 }
 

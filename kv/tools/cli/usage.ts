@@ -37,14 +37,14 @@ function table(rows: readonly (readonly [string, string])[]): string[] {
 }
 
 /** Lists the commands that take an option, or those that do not if that list is shorter. */
-function belonging(commands: readonly string[]): string {
+function commandsText(commands: readonly string[]): string {
   const others = ALL_COMMANDS.filter((command) => !commands.includes(command));
   return commands.length <= others.length + 1 ? commands.join(', ') : `not ${others.join(', ')}`;
 }
 
 export function usage(): string {
   const options = OPTIONS.map(({ name, value, help, commands }) => {
-    const belongs = commands.includes('tour') && commands.includes('node') ? '' : ` [${belonging(commands)}]`;
+    const belongs = commands.includes('tour') && commands.includes('node') ? '' : ` [${commandsText(commands)}]`;
     return [`--${name}${value === undefined ? '' : ` ${value}`}`, help + belongs] as const;
   });
   return [

@@ -2,7 +2,7 @@
 import { invalidArgument } from '../../coordination/error-messages.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate, type Quorate } from '../../node/quorate.ts';
-import { presentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../common/scheduler.ts';
 import { claimTick } from './claim-tick.ts';
 import { latestTick, type CronMetadata } from './nestjs-ticks.ts';
 
@@ -65,7 +65,7 @@ export function OncePerTick(): MethodDecorator {
       const methodName = `${instance.constructor.name}.${String(key)}`;
       if (cron === undefined) throw invalidArgument('OncePerTick', methodName, 'a method with @Cron');
       const { name = methodName } = cron as CronMetadata;
-      const tickMs = latestTick(cron as CronMetadata, presentScheduler().env.systemTime());
+      const tickMs = latestTick(cron as CronMetadata, currentScheduler().env.systemTime());
       return (await claimTick(name, tickMs, CLAIM_TIMEOUT_MS)) ? method.apply(instance, args) : undefined;
     }
     const wrapper: Method = function (...args) {

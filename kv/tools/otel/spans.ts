@@ -7,13 +7,13 @@
  */
 import {
   describeValue,
-  follower,
+  traceHooks,
   innerOf,
   isCast,
   isCleanExit,
-  setFollower,
-  type Follower,
-  type Step,
+  setTraceHooks,
+  type TraceHooks,
+  type TraceStep,
 } from '../../../runtime/internal.ts';
 import { isAtom, isTagged, isTuple, ProcessExit, type Self } from '../../../runtime/index.ts';
 import { GEN_CALL } from '../../../supervisors/atoms.ts';
@@ -75,7 +75,7 @@ const ERROR = 2;
 
 const SYSTEM = 'quorate';
 /** A context key that marks work inside a store operation, which gets no further spans. */
-const WITHIN: unique symbol = Symbol('quorate.within');
+const IN_STORE_OPERATION: unique symbol = Symbol('quorate.within');
 
 /** Reads a trace context defensively, because another node may send any term. */
 const GETTER: Getter = {
@@ -101,9 +101,9 @@ const GETTER: Getter = {
  */
 export function traceCalls(api: TracingApi): () => void {
   const own = new Spans(api);
-  setFollower(own);
+  setTraceHooks(own);
   return () => {
-    if (follower === own) setFollower(null);
+    if (traceHooks === own) setTraceHooks(null);
   };
 }
 
@@ -119,25 +119,25 @@ export function traceCalls(api: TracingApi): () => void {
  */
 export function continueTrace<T>(self: Self, name: string, fn: () => T): T {
   const { context } = innerOf(self);
-  if (follower === null || context === undefined) return fn();
-  return follower.follow({ kind: 'handle', of: name, what: undefined, context }, fn);
+  if (traceHooks === null || context === undefined) return fn();
+  return traceHooks.trace({ kind: 'handle', of: name, what: undefined, context }, fn);
 }
 
-class Spans implements Follower {
+class Spans implements TraceHooks {
   readonly #api: TracingApi;
 
   constructor(api: TracingApi) {
     this.#api = api;
   }
 
-  follow<T>(step: Step, fn: () => T): T {
+  trace<T>(step: TraceStep, fn: () => T): T {
     const { context, trace } = this.#api;
     const parent = step.kind === 'handle' ? this.#extract(step.context) : context.active();
-    if (trace.getSpan(parent) === undefined || parent.getValue(WITHIN) === true) return fn();
+    if (trace.getSpan(parent) === undefined || parent.getValue(IN_STORE_OPERATION) === true) return fn();
     const { name, ...options } = describe(step);
     const span = trace.getTracer(SYSTEM).startSpan(name, options, parent);
     const own = trace.setSpan(parent, span);
-    const inner = step.kind === 'store' ? own.setValue(WITHIN, true) : own;
+    const inner = step.kind === 'store' ? own.setValue(IN_STORE_OPERATION, true) : own;
     try {
       const result = context.with(inner, fn);
       if (result instanceof Promise) return endWith(span, result, step.kind === 'store') as T;
@@ -148,10 +148,10 @@ class Spans implements Follower {
     }
   }
 
-  carry(): unknown {
+  currentContext(): unknown {
     const { context, propagation, trace } = this.#api;
     const active = context.active();
-    if (trace.getSpan(active) === undefined || active.getValue(WITHIN) === true) return undefined;
+    if (trace.getSpan(active) === undefined || active.getValue(IN_STORE_OPERATION) === true) return undefined;
     const carrier = {};
     propagation.inject(active, carrier);
     return Object.keys(carrier).length === 0 ? undefined : carrier;
@@ -168,10 +168,10 @@ class Spans implements Follower {
   }
 }
 
-async function endWith<T>(span: Span, result: Promise<T>, isOfStore: boolean): Promise<T> {
+async function endWith<T>(span: Span, result: Promise<T>, isStoreOperation: boolean): Promise<T> {
   try {
     const value = await result;
-    const code = isOfStore ? codeOf(value) : null;
+    const code = isStoreOperation ? codeOf(value) : null;
     if (code !== null) fail(span, code);
     span.end();
     return value;
@@ -206,7 +206,7 @@ interface Described {
   readonly attributes: Attributes;
 }
 
-function describe({ kind, of, what, key }: Step): Described {
+function describe({ kind, of, what, key }: TraceStep): Described {
   switch (kind) {
     case 'call':
       return {

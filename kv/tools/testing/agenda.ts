@@ -1,28 +1,28 @@
 /** The event queue of virtual time: a heap ordered by due time, and then by the order of scheduling. */
 
-interface Planned {
+interface ScheduledEvent {
   readonly atMs: number;
   readonly order: number;
   readonly run: () => void;
 }
 
-export class Agenda {
+export class EventQueue {
   nowMs = 0;
-  readonly #heap: Planned[] = [];
+  readonly #heap: ScheduledEvent[] = [];
   #order = 0;
 
   after(delayMs: number, run: () => void): void {
     const heap = this.#heap;
     let at = heap.length;
-    const planned: Planned = { atMs: this.nowMs + delayMs, order: this.#order++, run };
-    heap.push(planned);
+    const event: ScheduledEvent = { atMs: this.nowMs + delayMs, order: this.#order++, run };
+    heap.push(event);
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      if (!isBefore(planned, heap[parent] as Planned)) break;
-      heap[at] = heap[parent] as Planned;
+      if (!isBefore(event, heap[parent] as ScheduledEvent)) break;
+      heap[at] = heap[parent] as ScheduledEvent;
       at = parent;
     }
-    heap[at] = planned;
+    heap[at] = event;
   }
 
   /** Runs the next event. If none is due by `untilMs`, it advances the time to `untilMs` and returns false. */
@@ -33,28 +33,29 @@ export class Agenda {
       this.nowMs = untilMs;
       return false;
     }
-    const last = heap.pop() as Planned;
+    const last = heap.pop() as ScheduledEvent;
     if (heap.length > 0) this.#sink(last);
     this.nowMs = first.atMs;
     first.run();
     return true;
   }
 
-  #sink(planned: Planned): void {
+  #sink(event: ScheduledEvent): void {
     const heap = this.#heap;
     let at = 0;
     for (;;) {
       let child = 2 * at + 1;
       if (child >= heap.length) break;
-      if (child + 1 < heap.length && isBefore(heap[child + 1] as Planned, heap[child] as Planned)) child += 1;
-      if (!isBefore(heap[child] as Planned, planned)) break;
-      heap[at] = heap[child] as Planned;
+      if (child + 1 < heap.length && isBefore(heap[child + 1] as ScheduledEvent, heap[child] as ScheduledEvent))
+        child += 1;
+      if (!isBefore(heap[child] as ScheduledEvent, event)) break;
+      heap[at] = heap[child] as ScheduledEvent;
       at = child;
     }
-    heap[at] = planned;
+    heap[at] = event;
   }
 }
 
-function isBefore(a: Planned, b: Planned): boolean {
+function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 }

@@ -2,7 +2,7 @@
  * A deterministic event loop with virtual time. It runs one event, then all microtasks that the event caused, then the
  * end-of-turn callbacks, and only then the next event. Nothing else affects the order of execution.
  */
-import { Agenda } from './agenda.ts';
+import { EventQueue } from './agenda.ts';
 
 /** After this many events the real event loop gets a turn, so that finalizers and test timeouts can run. */
 const EVENTS_PER_TURN = 2000;
@@ -18,11 +18,11 @@ export function nextTurn(): Promise<void> {
 /** The default system time at the start of a simulation. */
 const EPOCH_MS = 1_700_000_000_000;
 
-export class Clockwork {
+export class VirtualClock {
   /** The true system time at the start of the simulation, in milliseconds since 1970. */
   readonly epochMs: number;
-  readonly #agenda: Agenda = new Agenda();
-  #endings: (() => void)[] = [];
+  readonly #queue: EventQueue = new EventQueue();
+  #endOfTurnCallbacks: (() => void)[] = [];
   #sinceTurn = 0;
 
   constructor(epochMs: number = EPOCH_MS) {
@@ -30,25 +30,25 @@ export class Clockwork {
   }
 
   get nowMs(): number {
-    return this.#agenda.nowMs;
+    return this.#queue.nowMs;
   }
 
   after(delayMs: number, run: () => void): void {
-    this.#agenda.after(delayMs, run);
+    this.#queue.after(delayMs, run);
   }
 
   endOfTurn(run: () => void): void {
-    this.#endings.push(run);
+    this.#endOfTurnCallbacks.push(run);
   }
 
   /** Runs events until `untilMs`, or until `isOver` returns true after an event. */
   async run(untilMs: number, isOver: () => boolean = () => false): Promise<void> {
-    while (!isOver() && this.#agenda.step(untilMs)) {
+    while (!isOver() && this.#queue.step(untilMs)) {
       await settle();
-      while (this.#endings.length > 0) {
-        const endings = this.#endings;
-        this.#endings = [];
-        for (const end of endings) end();
+      while (this.#endOfTurnCallbacks.length > 0) {
+        const callbacks = this.#endOfTurnCallbacks;
+        this.#endOfTurnCallbacks = [];
+        for (const end of callbacks) end();
         await settle();
       }
       this.#sinceTurn += 1;

@@ -3,7 +3,7 @@
  * fill up, fail a sync and lose its data, and corrupt files.
  */
 import type { Random } from './random.ts';
-import type { Folder, ReadableFile, WritableFile } from '../../../runtime/index.ts';
+import type { Directory, ReadableFile, WritableFile } from '../../../runtime/index.ts';
 
 interface Patch {
   readonly position: number;
@@ -19,20 +19,20 @@ interface Content {
 }
 
 /** For a file's content, the larger buffer that it is a prefix of. The entry moves on when an append uses the rest. */
-const rooms: WeakMap<Buffer, Buffer> = new WeakMap();
+const backingBuffers: WeakMap<Buffer, Buffer> = new WeakMap();
 
 /** Leaves `before` unchanged. An append does not copy it, or writing a log would take quadratic time. */
 function patched(before: Buffer, patches: readonly Patch[]): Buffer {
   const length = patches.reduce((end, { position, bytes }) => Math.max(end, position + bytes.length), before.length);
-  let room = rooms.get(before);
-  if (room === undefined || room.length < length || patches.some(({ position }) => position < before.length)) {
-    room = Buffer.alloc(Math.ceil(1.25 * length));
-    room.set(before);
+  let capacity = backingBuffers.get(before);
+  if (capacity === undefined || capacity.length < length || patches.some(({ position }) => position < before.length)) {
+    capacity = Buffer.alloc(Math.ceil(1.25 * length));
+    capacity.set(before);
   }
-  for (const { position, bytes } of patches) room.set(bytes, position);
-  const after = room.subarray(0, length);
-  rooms.delete(before);
-  rooms.set(after, room);
+  for (const { position, bytes } of patches) capacity.set(bytes, position);
+  const after = capacity.subarray(0, length);
+  backingBuffers.delete(before);
+  backingBuffers.set(after, capacity);
   return after;
 }
 
@@ -41,7 +41,7 @@ export class FaultyDisk {
   readonly #isFull: () => boolean;
   #names: Map<string, Content> = new Map();
   #syncedNames: Map<string, Content> = new Map();
-  #lives = 0;
+  #incarnation = 0;
   freeBytes: number = Infinity;
   /** The probability that a sync fails. */
   failure = 0;
@@ -59,7 +59,7 @@ export class FaultyDisk {
     return [...this.#names.values()].reduce((sum, { cache }) => sum + cache.length, 0);
   }
 
-  get #room(): number {
+  get #availableBytes(): number {
     return this.#isFull() ? 0 : Math.max(0, this.freeBytes - this.bytes);
   }
 
@@ -71,14 +71,14 @@ export class FaultyDisk {
    * Opens the directory for the current OS process. Each operation waits for `wait`, and never finishes if that process
    * has ended.
    */
-  open(wait: () => Promise<unknown>): Folder {
-    const life = this.#lives;
+  open(wait: () => Promise<unknown>): Directory {
+    const incarnation = this.#incarnation;
     const turn = async (): Promise<void> => {
       await wait();
-      if (life !== this.#lives) await new Promise(() => undefined);
+      if (incarnation !== this.#incarnation) await new Promise(() => undefined);
     };
     return {
-      place: 'disk',
+      path: 'disk',
       list: () => turn().then(() => [...this.#names.keys()]),
       create: (name) =>
         turn().then(() => {
@@ -104,13 +104,13 @@ export class FaultyDisk {
   }
 
   /** Ends the OS process without a reboot, so the next process can also read what was never synced. */
-  endLife(): void {
-    this.#lives += 1;
+  endIncarnation(): void {
+    this.#incarnation += 1;
     this.#open.clear();
   }
 
   powerLoss(): void {
-    this.endLife();
+    this.endIncarnation();
     const names = new Map(this.#syncedNames);
     for (const name of new Set([...names.keys(), ...this.#names.keys()])) {
       if (this.#random.chance(0.5)) continue; // This change of the directory is lost.
@@ -137,7 +137,7 @@ export class FaultyDisk {
   }
 
   /** Flips one bit of a file. */
-  rot(name: string, at: number): void {
+  flipBit(name: string, at: number): void {
     const { cache } = this.#contentOf(name);
     cache.writeUInt8(cache.readUInt8(at) ^ 1, at);
   }
@@ -169,13 +169,13 @@ export class FaultyDisk {
   }
 
   #write(content: Content, { position, bytes }: Patch): void {
-    const room = Math.max(0, content.cache.length - position + this.#room);
-    const patch = { position, bytes: bytes.subarray(0, Math.min(bytes.length, room)) };
-    if (room > 0) {
+    const capacity = Math.max(0, content.cache.length - position + this.#availableBytes);
+    const patch = { position, bytes: bytes.subarray(0, Math.min(bytes.length, capacity)) };
+    if (capacity > 0) {
       content.cache = patched(content.cache, [patch]);
       content.dirty.push(patch);
     }
-    if (room < bytes.length) throw Object.assign(new Error('no space left'), { code: 'ENOSPC' });
+    if (capacity < bytes.length) throw Object.assign(new Error('no space left'), { code: 'ENOSPC' });
   }
 
   #writing(content: Content, turn: () => Promise<void>): WritableFile {

@@ -3,17 +3,17 @@
  * ended, none of its code runs and none of its pending I/O takes effect.
  */
 import { AsyncResource } from 'node:async_hooks';
-import type { Env, Folder, TimerHandle } from '../../../runtime/index.ts';
-import type { Clockwork } from './clockwork.ts';
+import type { Env, Directory, TimerHandle } from '../../../runtime/index.ts';
+import type { VirtualClock } from './clockwork.ts';
 import { FaultyDisk } from './faulty-disk.ts';
 import type { Journal } from './journal.ts';
 import { Random } from './random.ts';
 
 /** A request for this many random bytes is a nonce. Nonces have their own stream, so they do not shift other draws. */
-const SECRET_BYTES = 32;
+const NONCE_BYTES = 32;
 
 /** The shortest timer delay. A delay too small to advance the clock could repeat forever at the same time. */
-const LEAST_MS = 0.001;
+const DELAY_MS_MIN = 0.001;
 const FREE_TURNS = 200;
 const NO_TIMER: TimerHandle = { cancel: () => undefined };
 
@@ -22,7 +22,7 @@ export interface Machine {
   readonly name: string;
   readonly place: number;
   /** The simulated directories, by path. Clearing the map replaces the disk with an empty one. */
-  readonly folders: Map<string, FaultyDisk>;
+  readonly directories: Map<string, FaultyDisk>;
   /** The disk is full while this count of faults is above 0. */
   fullDisk: number;
   /** The disk hangs until this time, and then completes its pending operations. */
@@ -35,16 +35,16 @@ export interface Machine {
   readonly lateMs: number;
 }
 
-export interface LifeOptions {
+export interface IncarnationOptions {
   readonly machine: Machine;
-  readonly clockwork: Clockwork;
+  readonly clockwork: VirtualClock;
   readonly journal: Journal;
   readonly seed: number;
   /** Draws the latency of a disk write. */
   readonly saveMs: () => number;
 }
 
-export class Life {
+export class Incarnation {
   readonly machine: Machine;
   readonly env: Env;
   /** The number of pending timers that would keep the OS process alive. */
@@ -58,12 +58,12 @@ export class Life {
   /** The total time for which the machine was suspended. Only the system clock advances during a suspension. */
   #sleptMs = 0;
   #asleepSinceMs: number | null = null;
-  readonly #options: LifeOptions;
+  readonly #options: IncarnationOptions;
   readonly #random: Random;
   #held: (() => void)[] = [];
   readonly #atEnd: (() => void)[] = [];
 
-  constructor(options: LifeOptions) {
+  constructor(options: IncarnationOptions) {
     this.#options = options;
     this.machine = options.machine;
     this.#random = new Random(options.seed);
@@ -125,18 +125,17 @@ export class Life {
   #createEnv(): Env {
     const { clockwork, machine } = this.#options;
     const random = this.#random;
-    const secrets = new Random(~this.#options.seed);
+    const nonces = new Random(~this.#options.seed);
     return {
       now: () => this.#now(),
       systemTime: () => clockwork.epochMs + Math.floor(clockwork.nowMs * machine.rate + machine.skewMs),
       random: () => random.precise(),
-      randomBytes: (size) =>
-        Uint8Array.from({ length: size }, () => (size < SECRET_BYTES ? random : secrets).below(256)),
+      randomBytes: (size) => Uint8Array.from({ length: size }, () => (size < NONCE_BYTES ? random : nonces).below(256)),
       setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref || delayMs === 0 ? 0 : 1),
       yieldTurn: (fn) => this.after(this.#turnMs(), 'turn', inContext(fn)),
       defer: (fn) => queueMicrotask(() => this.isOver || fn()),
       endOfTurn: (fn) => clockwork.endOfTurn(inContext(() => this.isOver || fn())),
-      folder: (path) => this.#folder(path),
+      directory: (path) => this.#directory(path),
       atEnd: (fn) => this.atEnd(fn),
       processors: 4,
     };
@@ -151,10 +150,10 @@ export class Life {
     return delayMs;
   }
 
-  #folder(path: string): Folder {
-    const { folders } = this.machine;
-    const disk = folders.get(path) ?? new FaultyDisk(this.#random, () => this.machine.fullDisk > 0);
-    folders.set(path, disk);
+  #directory(path: string): Directory {
+    const { directories } = this.machine;
+    const disk = directories.get(path) ?? new FaultyDisk(this.#random, () => this.machine.fullDisk > 0);
+    directories.set(path, disk);
     return disk.open(
       () => new Promise<void>((resolve) => this.after(this.#hangMs() + this.#options.saveMs() / 4, '', resolve)),
     );
@@ -182,14 +181,14 @@ export class Life {
     const dueMs = this.#now() + delayMs;
     let sleptMs = this.#sleptMs;
     const wait = (ms: number): void => {
-      this.#options.clockwork.after(this.#punctual(Math.max(LEAST_MS, ms / this.machine.rate)), ring);
+      this.#options.clockwork.after(this.#withTimerGranularity(Math.max(DELAY_MS_MIN, ms / this.machine.rate)), fire);
     };
-    const ring = (): void => {
+    const fire = (): void => {
       if (!isPending || this.isOver) return;
       this.do('timer', () => {
         const restMs = this.#sleptMs === sleptMs ? 0 : dueMs - this.#now();
         sleptMs = this.#sleptMs;
-        if (restMs > LEAST_MS) wait(restMs);
+        if (restMs > DELAY_MS_MIN) wait(restMs);
         else if (settle()) fn();
       });
     };
@@ -197,7 +196,7 @@ export class Life {
     return { cancel: () => void settle() };
   }
 
-  #punctual(delayMs: number): number {
+  #withTimerGranularity(delayMs: number): number {
     const { lateMs } = this.machine;
     const { nowMs } = this.#options.clockwork;
     return lateMs === 0 ? delayMs : Math.ceil((nowMs + delayMs) / lateMs) * lateMs - nowMs;

@@ -12,7 +12,7 @@ import timers from 'node:timers';
 import promises from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { presentEnv, realEnv } from '../../../runtime/internal.ts';
+import { currentEnv, realEnv } from '../../../runtime/internal.ts';
 
 type Callback = (...args: unknown[]) => void;
 type Replace = (object: object, name: string, replacement: unknown) => void;
@@ -76,17 +76,17 @@ function replaceTimers(replace: Replace): void {
   const { setTimeout, setInterval, setImmediate } = globalThis;
   const replacements: Record<string, unknown> = {
     setTimeout: (run: Callback, delayMs?: number, ...args: unknown[]) => {
-      const env = presentEnv();
+      const env = currentEnv();
       return hasRealTime(env) ? setTimeout(run, delayMs, ...args) : new NodeTimer(env, () => run(...args), delayMs);
     },
     setInterval: (run: Callback, delayMs?: number, ...args: unknown[]) => {
-      const env = presentEnv();
+      const env = currentEnv();
       if (hasRealTime(env)) return setInterval(run, delayMs, ...args);
       const timer: NodeTimer = new NodeTimer(env, () => (timer.refresh(), run(...args)), delayMs);
       return timer;
     },
     setImmediate: (run: Callback, ...args: unknown[]) => {
-      const env = presentEnv();
+      const env = currentEnv();
       return hasRealTime(env) ? setImmediate(run, ...args) : new NodeTimer(env, () => run(...args), 0);
     },
   };
@@ -110,7 +110,7 @@ function replacePromisedTimers(replace: Replace): void {
   const onNodes = (object: object, name: string, simulated: (env: Env, ...args: never[]) => unknown): void => {
     const real = Reflect.get(object, name) as Callback;
     replace(object, name, (...args: never[]) => {
-      const env = presentEnv();
+      const env = currentEnv();
       return hasRealTime(env) ? real.apply(object, args) : simulated(env, ...args);
     });
   };
@@ -147,7 +147,7 @@ function replaceClock(replace: Replace): void {
   const { now: realNow } = Date;
   const { timeout } = AbortSignal;
   const now = (): number => {
-    const env = presentEnv();
+    const env = currentEnv();
     if (!hasRealTime(env)) return env.systemTime();
     // Respect a stub on the real `Date.now`. Restoring that stub may put this function there, which must not recurse.
     return Date.now === now ? realNow() : Date.now();
@@ -161,7 +161,7 @@ function replaceClock(replace: Replace): void {
   replace(globalThis, 'Date', clock);
   replace(Date.prototype, 'constructor', clock);
   replace(AbortSignal, 'timeout', (delayMs: number) => {
-    const env = presentEnv();
+    const env = currentEnv();
     if (hasRealTime(env)) return timeout.call(AbortSignal, delayMs);
     const controller = new AbortController();
     const error = new DOMException('The operation was aborted due to timeout', 'TimeoutError');
@@ -173,7 +173,7 @@ function replaceClock(replace: Replace): void {
 function replaceEmit(replace: Replace, onRejection: OnRejection): void {
   const emit = process.emit.bind(process) as (...args: unknown[]) => boolean;
   replace(process, 'emit', (...args: unknown[]) => {
-    const env = presentEnv();
+    const env = currentEnv();
     if (args[0] !== 'unhandledRejection' || hasRealTime(env)) return emit(...args);
     onRejection(env, args[1]);
     return true;

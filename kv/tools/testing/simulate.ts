@@ -1,7 +1,7 @@
 /** Runs a test in a simulated cluster with one or more seeds, and reports how to reproduce a failure. */
 import { assertOptions, BadArgumentError } from '../../../runtime/internal.ts';
 import { assertWhole, SEED_MAX, type TestClusterOptions } from './options.ts';
-import { explained } from './story.ts';
+import { withEventLog } from './story.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const SEEDS_MAX = 1_000_000;
@@ -44,7 +44,7 @@ export async function simulate(options: SimulateOptions, test: (cluster: TestClu
     } catch (error) {
       if (story.length === 0) story = [...cluster.story];
       await cluster.close().catch(() => undefined);
-      throw explained(error, seed, story);
+      throw withEventLog(error, seed, story);
     }
   }
 }

@@ -4,14 +4,14 @@
  * connection at its own time, or never.
  */
 import type { Random } from './random.ts';
-import type { Clockwork } from './clockwork.ts';
+import type { VirtualClock } from './clockwork.ts';
 import type { Journal } from './journal.ts';
-import type { Life } from './life.ts';
+import type { Incarnation } from './life.ts';
 import type { Transport } from '../../../runtime/index.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents } from '../../../runtime/internal.ts';
 
 export interface NetworkOptions {
-  readonly clockwork: Clockwork;
+  readonly clockwork: VirtualClock;
   readonly journal: Journal;
   readonly random: Random;
   readonly latencyMs: readonly [least: number, most: number];
@@ -33,7 +33,7 @@ const PORT = 4000;
 
 export class SimulatedNetwork {
   readonly options: NetworkOptions;
-  readonly #listeners: Map<number, { readonly life: Life; readonly accept: Accept }> = new Map();
+  readonly #listeners: Map<number, { readonly life: Incarnation; readonly accept: Accept }> = new Map();
   readonly #pairs: Set<Pair> = new Set();
   /** The blocked directions, each encoded as `from * 64 + to`. */
   readonly #blocked: Set<number> = new Set();
@@ -47,7 +47,7 @@ export class SimulatedNetwork {
     return this.#pairs.size;
   }
 
-  transport(life: Life): Transport {
+  transport(life: Incarnation): Transport {
     return {
       listen: (_address, accept) => {
         const { place } = life.machine;
@@ -63,7 +63,7 @@ export class SimulatedNetwork {
   }
 
   /** Returns the current listener on a machine, or null. */
-  listenerAt(place: number): { readonly life: Life; readonly accept: Accept } | null {
+  listenerAt(place: number): { readonly life: Incarnation; readonly accept: Accept } | null {
     const found = this.#listeners.get(place);
     return found === undefined || found.life.isOver ? null : found;
   }
@@ -79,8 +79,8 @@ export class SimulatedNetwork {
   unblock(from: number, to: number): void {
     if (!this.#blocked.delete(from * 64 + to)) return;
     for (const pair of this.#pairs) {
-      if (pair.dialled.place === from && pair.accepted.place === to) pair.dialled.lane.resume();
-      if (pair.accepted.place === from && pair.dialled.place === to) pair.accepted.lane.resume();
+      if (pair.dialed.place === from && pair.accepted.place === to) pair.dialed.lane.resume();
+      if (pair.accepted.place === from && pair.dialed.place === to) pair.accepted.lane.resume();
     }
   }
 
@@ -98,19 +98,19 @@ export class SimulatedNetwork {
   /** Breaks every connection between two machines. Each end notices it after `noticeMs()`, or never for Infinity. */
   break(a: number, b: number, noticeMs: () => number): void {
     for (const pair of [...this.#pairs]) {
-      const { dialled, accepted } = pair;
-      const isBetween = (dialled.place === a && accepted.place === b) || (dialled.place === b && accepted.place === a);
+      const { dialed, accepted } = pair;
+      const isBetween = (dialed.place === a && accepted.place === b) || (dialed.place === b && accepted.place === a);
       if (isBetween) pair.break(noticeMs);
     }
   }
 
   /** Breaks the connections of an incarnation that has ended. Its peers get a reset, unless `sendsReset` is false. */
-  onLifeOver(life: Life, isTold: boolean): void {
+  onIncarnationEnd(life: Incarnation, sendsReset: boolean): void {
     for (const pair of [...this.#pairs]) {
-      for (const end of [pair.dialled, pair.accepted]) {
+      for (const end of [pair.dialed, pair.accepted]) {
         if (end.life !== life) continue;
         pair.break(() => Infinity);
-        if (isTold) end.other.noticeLater('reset', this.latencyMs(end.place, end.other.place));
+        if (sendsReset) end.other.noticeLater('reset', this.latencyMs(end.place, end.other.place));
       }
     }
   }
@@ -120,30 +120,30 @@ export class SimulatedNetwork {
     return random.between(...latencyMs) * (this.#slowness.get(from * 64 + to) ?? 1);
   }
 
-  #dial(life: Life, address: Address, events: ConnectionEvents): Connection {
+  #dial(life: Incarnation, address: Address, events: ConnectionEvents): Connection {
     const pair = new Pair(this, life, events, Number(address.host.slice(1)) - 1, () => this.#pairs.delete(pair));
     this.#pairs.add(pair);
-    pair.dialled.lane.put({ kind: 'dial', port: address.port });
-    return pair.dialled;
+    pair.dialed.lane.put({ kind: 'dial', port: address.port });
+    return pair.dialed;
   }
 }
 
 /** The two ends of one connection. */
 class Pair {
-  readonly dialled: End;
+  readonly dialed: End;
   readonly accepted: End;
   readonly #onGone: () => void;
 
-  constructor(network: SimulatedNetwork, life: Life, events: ConnectionEvents, to: number, onGone: () => void) {
-    this.dialled = new End(network, life.machine.place, life, events, this);
+  constructor(network: SimulatedNetwork, life: Incarnation, events: ConnectionEvents, to: number, onGone: () => void) {
+    this.dialed = new End(network, life.machine.place, life, events, this);
     this.accepted = new End(network, to, null, null, this);
-    this.dialled.other = this.accepted;
-    this.accepted.other = this.dialled;
+    this.dialed.other = this.accepted;
+    this.accepted.other = this.dialed;
     this.#onGone = onGone;
   }
 
   break(noticeMs: () => number): void {
-    for (const end of [this.dialled, this.accepted]) {
+    for (const end of [this.dialed, this.accepted]) {
       end.lane.cut();
       const delayMs = noticeMs();
       if (delayMs !== Infinity) end.noticeLater('reset', delayMs);
@@ -152,14 +152,14 @@ class Pair {
   }
 
   onEnded(): void {
-    if (this.dialled.ended && (this.accepted.ended || this.accepted.life === null)) this.#onGone();
+    if (this.dialed.ended && (this.accepted.ended || this.accepted.life === null)) this.#onGone();
   }
 }
 
 class End implements Connection {
   readonly place: number;
   /** Null until a dial is accepted. */
-  life: Life | null;
+  life: Incarnation | null;
   events: ConnectionEvents | null;
   other!: End;
   ended = false;
@@ -172,7 +172,7 @@ class End implements Connection {
   constructor(
     network: SimulatedNetwork,
     place: number,
-    life: Life | null,
+    life: Incarnation | null,
     events: ConnectionEvents | null,
     pair: Pair,
   ) {
@@ -295,8 +295,8 @@ class Lane {
   resume(): void {
     const { clockwork, random } = this.#network.options;
     // Blocked packets arrive after a retransmission delay.
-    const againMs = random.between(0.1, 200);
-    for (let i = 0; i < this.#stalled; i++) clockwork.after(againMs, this.#next);
+    const retransmitMs = random.between(0.1, 200);
+    for (let i = 0; i < this.#stalled; i++) clockwork.after(retransmitMs, this.#next);
     this.#stalled = 0;
   }
 

@@ -4,7 +4,7 @@ import { hasCode } from '../../../runtime/index.ts';
 import { messageOf } from '../../../runtime/internal.ts';
 
 /** The number of log lines that an error includes. */
-const TOLD_LINES = 30;
+const REPORTED_LINES = 30;
 const TEXT_CHARACTERS_MAX = 80;
 
 /** Puts the string on one line and truncates it. */
@@ -21,19 +21,19 @@ export const describeResult = (value: unknown): string =>
 /**
  * Appends the seed and the last events to an error. It reuses the error object, so that test runners still show diffs.
  */
-export function explained(thrown: unknown, seed: number, story: readonly string[]): Error {
+export function withEventLog(thrown: unknown, seed: number, story: readonly string[]): Error {
   const isOurs = thrown instanceof Error && !Object.isFrozen(thrown);
   const error = isOurs ? thrown : new Error(messageOf(thrown), { cause: thrown });
   const { message, stack = '' } = error;
-  const told = story.slice(-TOLD_LINES);
-  const left = story.length - told.length;
+  const reported = story.slice(-REPORTED_LINES);
+  const left = story.length - reported.length;
   const lines = [
     ...(hasCode(error, 'no_node') || message.includes('no_node')
       ? ['To run code on a simulated node, use `await node.run(() => ...)`.']
       : []),
     `The test failed with seed ${seed}. Pass \`seed: ${seed}\` to reproduce it. Events:`,
     ...(left > 0 ? [`  (${left} earlier events omitted)`] : []),
-    ...told.map((line) => `  ${line}`),
+    ...reported.map((line) => `  ${line}`),
   ];
   // The message of a DOMException cannot be assigned.
   Object.defineProperty(error, 'message', {

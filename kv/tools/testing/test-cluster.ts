@@ -11,11 +11,11 @@ import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate } from '../../node/quorate.ts';
-import { Clockwork, nextTurn } from './clockwork.ts';
+import { VirtualClock, nextTurn } from './clockwork.ts';
 import { assertMs, checkOptions, type CheckedOptions, type TestClusterOptions } from './options.ts';
 import { replaceGlobals } from './node-globals.ts';
 import { streamOf } from './random.ts';
-import { describeFunction, explained } from './story.ts';
+import { describeFunction, withEventLog } from './story.ts';
 import { TestNode, type WithinOptions } from './test-node.ts';
 import { Waits } from './waits.ts';
 import { SimulatedWorld, type Site } from './world.ts';
@@ -39,7 +39,7 @@ class TestWorld extends SimulatedWorld {
 
   constructor({ nodes, seed, latencyMs, epochMs, own }: CheckedOptions) {
     const system = { startQuorate, Exit };
-    super({ system, seed, clockwork: new Clockwork(epochMs), latencyMs, saveMs: SAVE_MS, print: null });
+    super({ system, seed, clockwork: new VirtualClock(epochMs), latencyMs, saveMs: SAVE_MS, print: null });
     this.#own = own;
     for (let place = 0; place < nodes; place++) this.addSite({ skewMs: 0, rate: 1, lateMs: 0 });
   }
@@ -58,7 +58,7 @@ class TestWorld extends SimulatedWorld {
 }
 
 /** The open cluster. The nodes of two clusters would have the same names, which their shared modules use as keys. */
-let present: TestCluster | null = null;
+let openCluster: TestCluster | null = null;
 
 /**
  * A simulated cluster for tests, with virtual time and injectable faults. `simulate` starts and closes one for you.
@@ -113,15 +113,15 @@ export class TestCluster {
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const checked = checkOptions(options, 'TestCluster.start');
-    while (present !== null) await present.#giveWay();
+    while (openCluster !== null) await openCluster.#closeForSuccessor();
     const cluster = new TestCluster(checked);
-    present = cluster;
+    openCluster = cluster;
     const { story } = cluster.#world;
     try {
       await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
     } catch (error) {
       await cluster.close().catch(() => undefined);
-      throw explained(error, cluster.seed, story);
+      throw withEventLog(error, cluster.seed, story);
     }
     // The startup events would only clutter the report of a failure.
     story.length = 0;
@@ -171,15 +171,15 @@ export class TestCluster {
   async until(condition: () => boolean, options: WithinOptions = {}): Promise<void> {
     if (typeof condition !== 'function')
       throw new BadArgumentError(`until: the condition must be a function, not ${typeof condition}`);
-    const isSo = (): boolean => {
-      const said: unknown = condition();
-      if (!isThenable(said)) return Boolean(said);
-      said.then(undefined, () => undefined);
+    const check = (): boolean => {
+      const result: unknown = condition();
+      if (!isThenable(result)) return Boolean(result);
+      result.then(undefined, () => undefined);
       throw new BadArgumentError(
         'until: the condition must be synchronous. For an async condition, use: while (!(await ...)) await cluster.advance(100)',
       );
     };
-    await this.#wait(isSo, `until ${describeFunction(condition)}`, options);
+    await this.#wait(check, `until ${describeFunction(condition)}`, options);
   }
 
   /**
@@ -262,7 +262,7 @@ export class TestCluster {
    * Closes this cluster for a new one. A test that has timed out leaves its cluster open, which must not block the
    * next.
    */
-  #giveWay(): Promise<void> {
+  #closeForSuccessor(): Promise<void> {
     const what = 'Another simulated cluster was started in this process';
     this.#waits.reject(new QuorateError('closed', `${what}. Run these tests one at a time.`));
     return this.close().catch(() => undefined);
@@ -288,7 +288,7 @@ export class TestCluster {
     // The pending promises of the stopped nodes reject during this turn, and must still be intercepted.
     await nextTurn();
     this.#restoreGlobals();
-    present = null;
+    openCluster = null;
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 

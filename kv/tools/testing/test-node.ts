@@ -11,14 +11,14 @@ export interface WithinOptions {
 }
 
 /** The state of the node's machine. */
-interface Program {
+interface MachineState {
   /** Null while the node is stopped or starting. */
   readonly quorate: Quorate | null;
   readonly life: { readonly isOver: boolean } | null;
 }
 
 /** The functions of the cluster that a node uses. */
-interface Surroundings {
+interface ClusterHooks {
   note(what: string, detail?: string): void;
   /** Advances time until the promise has settled. */
   settled<T>(promise: Promise<T>, what: string, options: WithinOptions): Promise<T>;
@@ -28,13 +28,13 @@ interface Surroundings {
 export class TestNode {
   /** The short name, such as `n1`. The full node name is `node.quorate.node.name`. */
   readonly name: string;
-  readonly #site: Program;
-  readonly #surroundings: Surroundings;
+  readonly #site: MachineState;
+  readonly #cluster: ClusterHooks;
 
-  constructor(name: string, site: Program, surroundings: Surroundings) {
+  constructor(name: string, site: MachineState, cluster: ClusterHooks) {
     this.name = name;
     this.#site = site;
-    this.#surroundings = surroundings;
+    this.#cluster = cluster;
   }
 
   get isUp(): boolean {
@@ -76,7 +76,7 @@ export class TestNode {
     const { quorate } = this;
     const { life } = this.#site;
     const what = describeFunction(fn);
-    const note = (how: string, detail = ''): void => this.#surroundings.note(`${how} ${what}`, detail);
+    const note = (how: string, detail = ''): void => this.#cluster.note(`${how} ${what}`, detail);
     note('runs');
     const returned = new Promise<T>((resolve, reject) => {
       const process = quorate.node.run(async (self) => {
@@ -93,7 +93,7 @@ export class TestNode {
       });
     });
     try {
-      const value = await this.#surroundings.settled(returned, `${this.name}.run: ${what}`, options);
+      const value = await this.#cluster.settled(returned, `${this.name}.run: ${what}`, options);
       note('has run', value === undefined ? '' : describeResult(value));
       return value;
     } catch (error) {

@@ -28,12 +28,12 @@ export class Waits {
   }
 
   /** Resolves to true when `condition` holds after an event, or to false when `withinMs` has passed. */
-  until(isSo: () => boolean, withinMs: number): Promise<boolean> {
+  until(condition: () => boolean, withinMs: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       let hasThrown = false;
       const isOver = (): boolean => {
         try {
-          return hasThrown || isSo();
+          return hasThrown || condition();
         } catch (error) {
           reject(error as Error);
           return (hasThrown = true);

@@ -5,21 +5,21 @@
 import type { Exit } from '../../../runtime/index.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import type { Quorate, startQuorate } from '../../node/quorate.ts';
-import { Clockwork } from './clockwork.ts';
+import { VirtualClock } from './clockwork.ts';
 import { Journal } from './journal.ts';
-import { Life, type Machine } from './life.ts';
+import { Incarnation, type Machine } from './life.ts';
 import { Random } from './random.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 
 /** The delay before a node is started again after its start failed because of a full or hanging disk. */
-const START_AGAIN_MS = 300;
+const RESTART_MS = 300;
 
 /** The data directory on every simulated machine. */
 export const DATA_DIR = '/data';
 
 /** A machine together with the node that currently runs on it. */
 export interface Site extends Machine {
-  life: Life | null;
+  life: Incarnation | null;
   /** Null while the node is stopped or starting. */
   quorate: Quorate | null;
   /** Whether a graceful shutdown has begun. */
@@ -30,7 +30,7 @@ export interface Site extends Machine {
 
 export interface WorldHooks {
   /** Called when an incarnation has crashed, stopped or failed to start. */
-  onEnded(site: Site, life: Life): void;
+  onEnded(site: Site, life: Incarnation): void;
   /** Called when a node has lost its connection to another node, or could not connect to it. */
   onLost(site: Site, other: string): void;
 }
@@ -41,7 +41,7 @@ export interface WorldOptions {
   /** The copy of the library to run. */
   readonly system: { readonly startQuorate: typeof startQuorate; readonly Exit: typeof Exit };
   readonly seed: number;
-  readonly clockwork?: Clockwork;
+  readonly clockwork?: VirtualClock;
   readonly latencyMs: Range;
   /** The range of the disk latency. */
   readonly saveMs: Range;
@@ -50,20 +50,20 @@ export interface WorldOptions {
 }
 
 export abstract class SimulatedWorld {
-  readonly clockwork: Clockwork;
+  readonly clockwork: VirtualClock;
   readonly journal: Journal;
   readonly network: SimulatedNetwork;
   /** The random stream for the simulation's own choices. */
   readonly random: Random;
   readonly sites: Site[] = [];
-  hooks: WorldHooks = { onEnded: idle, onLost: idle };
+  hooks: WorldHooks = { onEnded: noop, onLost: noop };
   readonly #options: WorldOptions;
   readonly #seeds: Random;
   #failure: Error | null = null;
 
   constructor(options: WorldOptions) {
     this.#options = options;
-    this.clockwork = options.clockwork ?? new Clockwork();
+    this.clockwork = options.clockwork ?? new VirtualClock();
     this.journal = new Journal(options.print);
     this.random = new Random(options.seed);
     this.#seeds = new Random(this.random.word());
@@ -84,7 +84,7 @@ export abstract class SimulatedWorld {
     this.sites.push({
       name: `n${place + 1}@127.0.0.1`,
       place,
-      folders: new Map(),
+      directories: new Map(),
       fullDisk: 0,
       diskBackMs: 0,
       ...clock,
@@ -119,7 +119,7 @@ export abstract class SimulatedWorld {
     site.lives += 1;
     site.isStopping = false;
     this.note(site.place, 'starts');
-    const life = new Life({
+    const life = new Incarnation({
       machine: site,
       clockwork: this.clockwork,
       journal: this.journal,
@@ -152,21 +152,21 @@ export abstract class SimulatedWorld {
         if (site.fullDisk === 0 && site.diskBackMs <= startedMs)
           return this.fail(new Error(`${site.name} did not start: ${String(error)}`, { cause: error }));
         this.note(site.place, 'cannot start', String(error));
-        this.#over(site, life);
-        this.network.onLifeOver(life, true);
-        this.clockwork.after(START_AGAIN_MS, () => this.start(site));
+        this.#endIncarnation(site, life);
+        this.network.onIncarnationEnd(life, true);
+        this.clockwork.after(RESTART_MS, () => this.start(site));
       },
     );
   }
 
   /** The machine loses power: the node's memory is gone, and so is part of what it had not synced. */
-  crash(site: Site, isTold: boolean): void {
+  crash(site: Site, sendsReset: boolean): void {
     const { life, quorate } = site;
     if (life === null) return;
-    this.note(site.place, 'crashes', isTold ? '' : 'unnoticed');
-    this.#over(site, life);
-    for (const disk of site.folders.values()) disk.powerLoss();
-    this.network.onLifeOver(life, isTold);
+    this.note(site.place, 'crashes', sendsReset ? '' : 'unnoticed');
+    this.#endIncarnation(site, life);
+    for (const disk of site.directories.values()) disk.powerLoss();
+    this.network.onIncarnationEnd(life, sendsReset);
     if (quorate === null) return;
     quorate.node.scheduler.stop(this.#options.system.Exit.kill);
     void quorate.node.stop();
@@ -185,8 +185,8 @@ export abstract class SimulatedWorld {
     }
     if (life.isOver) return;
     this.note(site.place, 'stopped', `${quorate.node.scheduler.processCount} processes left`);
-    this.#over(site, life);
-    this.network.onLifeOver(life, true);
+    this.#endIncarnation(site, life);
+    this.network.onIncarnationEnd(life, true);
   }
 
   /** Crashes all nodes that are still running. */
@@ -194,7 +194,7 @@ export abstract class SimulatedWorld {
     for (const site of this.sites) this.crash(site, false);
   }
 
-  #onStarted(site: Site, life: Life, quorate: Quorate): void {
+  #onStarted(site: Site, life: Incarnation, quorate: Quorate): void {
     if (life.isOver) {
       void quorate.node.stop();
       return;
@@ -205,7 +205,7 @@ export abstract class SimulatedWorld {
     quorate.node.on('unreachable', (name) => life.isOver || this.hooks.onLost(site, name));
   }
 
-  #over(site: Site, life: Life): void {
+  #endIncarnation(site: Site, life: Incarnation): void {
     life.end();
     site.life = null;
     site.quorate = null;
@@ -213,6 +213,6 @@ export abstract class SimulatedWorld {
   }
 }
 
-function idle(): void {
+function noop(): void {
   // The hooks do nothing by default.
 }

@@ -12,7 +12,7 @@ import { isPid, type Pid } from '../../term/pid.ts';
 import type { Ref } from '../../term/ref.ts';
 import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts';
 import { tuple } from '../../term/tuple.ts';
-import type { Refs, Ways } from '../scheduler-interfaces.ts';
+import type { RefSource, SignalRouter } from '../scheduler-interfaces.ts';
 import type { ProcessState } from '../process-state.ts';
 import type { Relations } from '../relations.ts';
 import { assertFlags } from '../assert-options.ts';
@@ -37,13 +37,13 @@ export const PLACEMENTS: readonly unknown[] = ['caller', 'system', 'roundRobin',
 /** A thread cannot start with a smaller heap. */
 const MEMORY_LIMIT_MB_MIN = 16;
 
-interface Requester extends Ways, Refs {
+interface Requester extends SignalRouter, RefSource {
   readonly relations: Relations;
   whereis(name: Atom): Pid | undefined;
 }
 
 /** A spawn request, and the callback for its result. */
-export interface Wanted {
+export interface SpawnRequest {
   readonly process: ProcessState;
   readonly ref: Ref;
   readonly what: string;
@@ -55,7 +55,7 @@ export interface Wanted {
   settle(result: Pid | Atom, error?: QuorateError): void;
 }
 
-interface Pending extends Wanted {
+interface Pending extends SpawnRequest {
   readonly place: number | Atom;
   refusal?: QuorateError;
 }
@@ -73,13 +73,13 @@ export class SpawnRequests {
    * can end and close its sockets.
    */
   get isAwaited(): boolean {
-    for (const { process } of this.#pending.values()) if (!process.isCutShort) return true;
+    for (const { process } of this.#pending.values()) if (!process.isInterrupted) return true;
     return false;
   }
 
   /** @throws `not_sendable` if an argument cannot be sent */
   send(
-    wanted: Wanted,
+    request: SpawnRequest,
     place: number | Atom,
     module: string,
     exported: string,
@@ -87,11 +87,11 @@ export class SpawnRequests {
     name?: Atom,
   ): void {
     const scheduler = this.#scheduler;
-    const { process, ref } = wanted;
+    const { process, ref } = request;
     const local = typeof place === 'number';
     const options: Atom[] = [];
-    if (wanted.link) options.push(LINK);
-    if (wanted.monitor !== undefined) options.push(MONITOR);
+    if (request.link) options.push(LINK);
+    if (request.monitor !== undefined) options.push(MONITOR);
     const signal: SpawnRequestSignal = {
       kind: 'spawnRequest',
       ref,
@@ -103,7 +103,7 @@ export class SpawnRequests {
       options,
       args: local ? [module, exported, args, name, process.isInternal] : args,
     };
-    this.#pending.set(this.#scheduler.countOf(ref), { ...wanted, place });
+    this.#pending.set(this.#scheduler.countOf(ref), { ...request, place });
     try {
       if (local) scheduler.outside.toThread(place, signal);
       else scheduler.outside.toNode(place, signal);
@@ -149,7 +149,7 @@ export class SpawnRequests {
 
 /** Sends a new child whose parent is gone the signals that it would have received if the parent had exited later. */
 export function disown(
-  scheduler: Ways,
+  scheduler: SignalRouter,
   { ref, to, linked, monitored, result }: SpawnReplySignal,
   reason: unknown = Exit.noproc,
 ): void {
@@ -161,10 +161,10 @@ export function disown(
 /** Delivers the reply to `spawnRequest`, unless the `reply` option suppresses it. */
 export function deliverReply(process: ProcessState, ref: Ref, options: SpawnRequestOptions, result: Pid | Atom): void {
   const { reply = 'yes' } = options;
-  const made = isPid(result);
-  if (!process.alive || reply === 'no' || reply === (made ? 'errorOnly' : 'successOnly')) return;
+  const succeeded = isPid(result);
+  if (!process.alive || reply === 'no' || reply === (succeeded ? 'errorOnly' : 'successOnly')) return;
   const tag = 'replyTag' in options ? options.replyTag : SPAWN_REPLY;
-  process.deliver(tuple(tag, ref, made ? OK : ERROR, result));
+  process.deliver(tuple(tag, ref, succeeded ? OK : ERROR, result));
 }
 
 /** @throws `badarg` if an argument or a placement option is invalid */
@@ -180,7 +180,7 @@ export function assertRequest(module: unknown, exported: unknown, args: unknown,
   assertFlags(options, ['link'], 'spawn');
   if (options.node !== undefined) toName(options.node, 'spawn');
   if (options.name !== undefined) toName(options.name, 'spawn');
-  assertPlace(options);
+  assertPlacement(options);
 }
 
 export const PLACED_SPAWN: Readonly<Record<keyof (PlacedSpawnOptions & WithMonitor), true>> = {
@@ -200,7 +200,7 @@ export function hasKnownOptions(options: SpawnRequestOptions): boolean {
   return (monitor === undefined || isMonitorOptions(monitor)) && (reply === undefined || REPLIES.includes(reply));
 }
 
-function assertPlace({ node, thread, isolated, memoryLimitMb }: SpawnRequestOptions): void {
+function assertPlacement({ node, thread, isolated, memoryLimitMb }: SpawnRequestOptions): void {
   const isNumber = Number.isInteger(thread) && (thread as number) >= 0;
   if (thread !== undefined && !isNumber && !PLACEMENTS.includes(thread)) {
     throw invalidArgument('spawn', 'thread', `${PLACEMENTS.join(', ')} or a thread number`, thread);

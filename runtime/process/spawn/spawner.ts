@@ -14,10 +14,10 @@ import type { Ref } from '../../term/ref.ts';
 import type { SpawnReplySignal, SpawnRequestSignal } from '../../term/signal.ts';
 import { isTuple } from '../../term/tuple.ts';
 import { assertKnown, hasFields } from '../assert-options.ts';
-import type { ProcessState, Resident } from '../process-state.ts';
-import { revived } from '../reason-limit.ts';
+import type { ProcessState, LocalProcess } from '../process-state.ts';
+import { retriedOnNoproc } from '../reason-limit.ts';
 import type { Relations } from '../relations.ts';
-import type { Refs, Ways } from '../scheduler-interfaces.ts';
+import type { RefSource, SignalRouter } from '../scheduler-interfaces.ts';
 import type { MonitorOptions, PlacedSpawnOptions, Placement, ProcessFunction, SpawnRequestOptions } from '../self.ts';
 import { assertMonitorOptions, toName } from '../targets.ts';
 import {
@@ -39,7 +39,7 @@ import {
   NOTSUP,
   PLACED_SPAWN,
   SpawnRequests,
-  type Wanted,
+  type SpawnRequest,
 } from './spawn-requests.ts';
 
 const BADARG = nameAtom('badarg');
@@ -51,37 +51,37 @@ interface Started {
   readonly ref: Ref;
 }
 
-interface Nursery extends Ways, Refs {
+interface SpawnerHost extends SignalRouter, RefSource {
   readonly thread: number;
   readonly env: Env;
   readonly relations: Relations;
   readonly onLessWork: (() => void) | null;
   whereis(name: Atom): Pid | undefined;
-  create(fn: ProcessFunction): Resident;
-  begin(process: Resident): void;
+  create(fn: ProcessFunction): LocalProcess;
+  begin(process: LocalProcess): void;
   register(name: Atom | string, pid: Pid): void;
   terminate(process: ProcessState, reason: unknown): void;
 }
 
 /** How long a spawn waits for a replacement thread. It equals the start timeout of a thread. */
-const AWAY_MS_MAX = 30_000;
-const AWAY_LOOK_MS = 10;
+const REPLACEMENT_TIMEOUT_MS = 30_000;
+const REPLACEMENT_POLL_MS = 10;
 
 export class Spawner {
-  readonly #scheduler: Nursery;
+  readonly #scheduler: SpawnerHost;
   readonly #modules: ModuleTable;
   readonly #load: ModuleLoader;
   readonly #requests: SpawnRequests;
   /** Chooses the thread for a placement. `NodeThread` sets it. */
   place: (placement: Placement | undefined) => number;
   /** Whether a thread is lost and its replacement is not ready yet. `NodeThread` sets it. */
-  isAway: (thread: number) => boolean = () => false;
+  isBeingReplaced: (thread: number) => boolean = () => false;
   /** True once another thread has requested a spawn on this thread. */
-  wasAsked = false;
+  hasReceivedRequest = false;
   /** The number of spawns that are waiting for a thread or a module. */
   #waitingCount = 0;
 
-  constructor(scheduler: Nursery, modules: ModuleTable = {}, load: ModuleLoader = importModule) {
+  constructor(scheduler: SpawnerHost, modules: ModuleTable = {}, load: ModuleLoader = importModule) {
     this.#scheduler = scheduler;
     this.#modules = modules;
     this.#load = load;
@@ -139,15 +139,15 @@ export class Spawner {
       return ref;
     }
     const { link = false, monitor } = options;
-    const wanted: Wanted = { process, ref, what: `${module} ${exported}`, link, monitor, settle };
-    this.#place(wanted, module, exported, copyTerm(args) as unknown[], options).catch((error: unknown) => {
+    const request: SpawnRequest = { process, ref, what: `${module} ${exported}`, link, monitor, settle };
+    this.#place(request, module, exported, copyTerm(args) as unknown[], options).catch((error: unknown) => {
       settle(error instanceof QuorateError ? nameAtom(error.code) : BADARG);
     });
     return ref;
   }
 
   async #place(
-    wanted: Wanted,
+    request: SpawnRequest,
     module: string,
     exported: string,
     args: readonly unknown[],
@@ -157,29 +157,35 @@ export class Spawner {
     const node = options.node === undefined ? scheduler.nodeName : toName(options.node, 'spawn');
     const name = options.name === undefined ? undefined : toName(options.name, 'spawn');
     if (node !== scheduler.nodeName) {
-      if (name === undefined) return this.#requests.send(wanted, node, module, exported, args);
+      if (name === undefined) return this.#requests.send(request, node, module, exported, args);
       throw runtimeError('conflicting_options', { operation: 'spawn', argument: 'name', other: 'node' });
     }
     const placed = options.isolated === true ? null : this.place(options.thread);
-    if (placed !== null && placed !== scheduler.thread && !this.isAway(placed))
-      return this.#requests.send(wanted, placed, module, exported, args, name);
+    if (placed !== null && placed !== scheduler.thread && !this.isBeingReplaced(placed))
+      return this.#requests.send(request, placed, module, exported, args, name);
     const copies = copyTerm(args) as unknown[];
     this.#waitingCount += 1;
     try {
       const thread = placed ?? (await scheduler.outside.isolate(options.memoryLimitMb));
-      if (thread === scheduler.thread) return await this.#startHere(wanted, module, exported, copies, name);
-      await this.#whenBack(thread, wanted.process);
-      this.#requests.send(wanted, thread, module, exported, copies, name);
+      if (thread === scheduler.thread) return await this.#startHere(request, module, exported, copies, name);
+      await this.#waitForReplacement(thread, request.process);
+      this.#requests.send(request, thread, module, exported, copies, name);
     } finally {
       this.#waitingCount -= 1;
       scheduler.onLessWork?.();
     }
   }
 
-  async #startHere(wanted: Wanted, module: string, exported: string, copies: unknown[], name?: Atom): Promise<void> {
+  async #startHere(
+    request: SpawnRequest,
+    module: string,
+    exported: string,
+    copies: unknown[],
+    name?: Atom,
+  ): Promise<void> {
     const scheduler = this.#scheduler;
     const fn = await this.loadFunction(module, exported, 'spawn');
-    const { process, ref, link, monitor } = wanted;
+    const { process, ref, link, monitor } = request;
     const pid = this.#begin(fn, exported, copies, name, (made) => {
       if (link) scheduler.relations.onLink(process.pid, made.pid);
       if (!process.alive) return;
@@ -187,16 +193,20 @@ export class Spawner {
       if (monitor !== undefined) scheduler.relations.adoptMonitor(process, ref, made.pid, monitor);
     });
     if (link && !process.alive) scheduler.relations.onLinkExit(process.pid, pid, process.exitReason);
-    wanted.settle(pid);
+    request.settle(pid);
   }
 
   /**
    * Waits for a lost thread to be replaced. If spawns failed instead, a supervisor whose child died with the thread
    * would reach its restart limit immediately.
    */
-  async #whenBack(thread: number, process: ProcessState): Promise<void> {
-    for (let leftMs = AWAY_MS_MAX; leftMs > 0 && process.alive && this.isAway(thread); leftMs -= AWAY_LOOK_MS)
-      await sleep(this.#scheduler.env, AWAY_LOOK_MS);
+  async #waitForReplacement(thread: number, process: ProcessState): Promise<void> {
+    for (
+      let leftMs = REPLACEMENT_TIMEOUT_MS;
+      leftMs > 0 && process.alive && this.isBeingReplaced(thread);
+      leftMs -= REPLACEMENT_POLL_MS
+    )
+      await sleep(this.#scheduler.env, REPLACEMENT_POLL_MS);
   }
 
   onReply(signal: SpawnReplySignal, from: Atom | null): void {
@@ -226,13 +236,13 @@ export class Spawner {
   /** Handles a spawn request from another thread of this node. It always sends a reply. */
   async onRequest(signal: SpawnRequestSignal): Promise<void> {
     const [module, exported, args, name, isByLibrary] = signal.args as [string, string, unknown[], Atom?, boolean?];
-    this.wasAsked = true;
+    this.hasReceivedRequest = true;
     this.#waitingCount += 1;
     try {
       const fn = await this.loadFunction(module, exported, 'spawn');
       const pid = this.#beginRequested(signal, fn, exported, args, name);
       // A process that the library spawns may be a singleton, which can be called before other code marks it.
-      if (isByLibrary === true) revived.add(pid);
+      if (isByLibrary === true) retriedOnNoproc.add(pid);
       this.#answer(signal, pid);
     } catch (error) {
       const plain = toPlainError(error);
@@ -247,31 +257,31 @@ export class Spawner {
   #beginRequested(
     signal: SpawnRequestSignal,
     fn: PlacedFunction,
-    called: string,
+    functionName: string,
     args: readonly unknown[],
     name: Atom | undefined,
   ): Pid {
     const { relations } = this.#scheduler;
-    const relate = (made: Resident): void => {
+    const relate = (made: LocalProcess): void => {
       if (wants(signal.options, LINK)) relations.onLink(signal.from, made.pid);
       if (wants(signal.options, MONITOR)) relations.onMonitor(signal.from, made.pid, signal.ref);
     };
     // Send the reply before the process starts, because the process may never yield.
-    const begin = (made: Resident): void => this.#scheduler.env.yieldTurn(() => this.#scheduler.begin(made));
-    return this.#begin(fn, called, args, name, relate, begin);
+    const begin = (made: LocalProcess): void => this.#scheduler.env.yieldTurn(() => this.#scheduler.begin(made));
+    return this.#begin(fn, functionName, args, name, relate, begin);
   }
 
   #begin(
     fn: PlacedFunction,
-    called: string,
+    functionName: string,
     args: readonly unknown[],
     name: string | Atom | undefined,
-    relate: (made: Resident) => void,
-    begin: (made: Resident) => void = (made) => this.#scheduler.begin(made),
+    relate: (made: LocalProcess) => void,
+    begin: (made: LocalProcess) => void = (made) => this.#scheduler.begin(made),
   ): Pid {
     const scheduler = this.#scheduler;
     const start: ProcessFunction = (self) => fn(...([self, ...args] as never[]));
-    Object.defineProperty(start, 'name', { value: called });
+    Object.defineProperty(start, 'name', { value: functionName });
     const made = scheduler.create(start);
     try {
       if (name !== undefined) scheduler.register(name, made.pid);

@@ -12,8 +12,8 @@ const PONG = atom('$conf_pong');
 const ROUND = atom('$conf_round');
 const ROUND_OK = atom('$conf_round_ok');
 /** How long the barrier waits for a connected node. It stops waiting when the node disconnects. */
-const NODE_PATIENCE_MS = 3000;
-const LOOK_AGAIN_MS = 5;
+const NODE_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 5;
 
 const echoUrl = new URL('./barrier.js', import.meta.url).href;
 
@@ -73,9 +73,9 @@ export async function passBarrier(self: Self): Promise<void> {
 
 /** Waits until no connection attempt is in progress. */
 async function connectionsSettled(self: Self): Promise<void> {
-  for (let waitedMs = 0; waitedMs < NODE_PATIENCE_MS; waitedMs += LOOK_AGAIN_MS) {
+  for (let waitedMs = 0; waitedMs < NODE_TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
     if (localNode === null || (await localNode.connecting()).length === 0) return;
-    await self.receive(() => false, { timeoutMs: LOOK_AGAIN_MS, otherwise: null });
+    await self.receive(() => false, { timeoutMs: POLL_INTERVAL_MS, otherwise: null });
   }
 }
 
@@ -94,9 +94,9 @@ async function passNode(self: Self, node: Atom): Promise<void> {
   const seq = rounds;
   if (self.send(tuple(FACTORY, node), tuple(WHOAMI, self.pid, seq), { noconnect: true }) !== 'ok') return;
   const answer = (message: unknown): boolean => isTagged(message, ME, 3) && message[1] === seq;
-  for (let waitedMs = 0; waitedMs < NODE_PATIENCE_MS; waitedMs += LOOK_AGAIN_MS) {
+  for (let waitedMs = 0; waitedMs < NODE_TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
     const nothing = {};
-    if ((await self.receive(answer, { timeoutMs: LOOK_AGAIN_MS, otherwise: nothing })) !== nothing) return;
+    if ((await self.receive(answer, { timeoutMs: POLL_INTERVAL_MS, otherwise: nothing })) !== nothing) return;
     if (!self.nodes().includes(node.name)) return;
   }
 }

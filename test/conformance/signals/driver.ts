@@ -15,9 +15,9 @@ import { Names, type Json, type Lookup } from './terms.ts';
 /** An agent's reply, or the reason why there is none: `died`, `dead`, `unreachable` or `timeout`. */
 type Answer = readonly unknown[] | string;
 
-const ANSWER_MS = 5000;
+const REPLY_TIMEOUT_MS = 5000;
 /** After a connection is lost, an agent may still reply over a new connection. */
-const LATE_ANSWER_MS = 1500;
+const LATE_REPLY_TIMEOUT_MS = 1500;
 const POLLS_MAX = 60;
 const NODE_STOPPED = atom('$node_stopped');
 const WRONG_COOKIE = 'conf_partitioned';
@@ -123,7 +123,7 @@ export class Driver {
     }
     const operation = encodeStep(step, this.#lookup);
     const answer = await this.#operate(step.in, operation);
-    this.#learn(operation, answer);
+    this.#bindNames(operation, answer);
     const result = this.#result(operation, answer);
     await this.#settle();
     return result;
@@ -221,21 +221,22 @@ export class Driver {
       isTagged(message, REPLY, 3) && message[1] === seq;
     const isEnd = isDown(monitor);
     const first = await this.#self.receive((message) => isReply(message) || isEnd(message), {
-      timeoutMs: ANSWER_MS,
+      timeoutMs: REPLY_TIMEOUT_MS,
       otherwise: null,
     });
     if (isReply(first)) return first[2] as readonly unknown[];
     if (first === null) return 'timeout';
     const reason = (first as readonly unknown[])[4];
     if (reason !== atom('noconnection') || pid.nodeAtom === this.#self.nodeAtom) return 'died';
-    const late = await this.#self.receive(isReply, { timeoutMs: LATE_ANSWER_MS, otherwise: null });
+    const late = await this.#self.receive(isReply, { timeoutMs: LATE_REPLY_TIMEOUT_MS, otherwise: null });
     return late === null ? 'unreachable' : (late[2] as readonly unknown[]);
   }
 
   /** Binds the names in a step to the pids and references that the step returned. */
-  #learn(operation: Operation, answer: Answer): void {
+  #bindNames(operation: Operation, answer: Answer): void {
     if (isTagged(answer, atom('seq'))) {
-      for (const [i, result] of (answer[1] as Answer[]).entries()) this.#learn(operation.ops[i] as Operation, result);
+      for (const [i, result] of (answer[1] as Answer[]).entries())
+        this.#bindNames(operation.ops[i] as Operation, result);
     } else if (isTagged(answer, atom('value'))) {
       const made = namesMade(operation);
       const values: readonly unknown[] = isTuple(answer[1]) ? answer[1] : [answer[1]];
@@ -337,10 +338,10 @@ export class Driver {
     for (let tries = 0; ; tries++) {
       this.#self.send(this.#factory(name), tuple(question, this.#self.pid, seq, ...rest));
       // A node that has just started may not have a factory yet.
-      const patienceMs = question === WHOAMI || question === RESET ? 500 : ANSWER_MS;
-      const got = await this.#self.receive(isAnswer, { timeoutMs: patienceMs, otherwise: null });
+      const timeoutMs = question === WHOAMI || question === RESET ? 500 : REPLY_TIMEOUT_MS;
+      const got = await this.#self.receive(isAnswer, { timeoutMs: timeoutMs, otherwise: null });
       if (got !== null) return got;
-      if (patienceMs === ANSWER_MS || tries === 20)
+      if (timeoutMs === REPLY_TIMEOUT_MS || tries === 20)
         throw new Error(`the factory of ${name} does not answer ${question.name}`);
     }
   }

@@ -6,11 +6,11 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Next, type CastResult, type InitResult, type StartReturn } from '../../../supervisors/index.ts';
 import { startClass } from '../../../supervisors/start/start-class.ts';
-import { Shown } from './events.ts';
+import { LoggedTerm } from './events.ts';
 import { placeOf } from './spread.ts';
 import { reporterOf, reportStart, type LogRef, type Reporter } from './reporter.ts';
 
-export interface Behaviour {
+export interface Behavior {
   readonly trap_exit?: boolean;
   readonly init?: readonly string[];
   readonly init_delay_ms?: number | readonly number[];
@@ -23,7 +23,7 @@ interface ChildArgs {
   readonly log: LogRef;
   readonly id: string;
   readonly count: number;
-  readonly behaviour: Behaviour;
+  readonly behavior: Behavior;
   readonly outcome: string;
   /** The extra start arguments of a `simple_one_for_one` child. Undefined for other children. */
   readonly extra: readonly unknown[] | undefined;
@@ -40,11 +40,11 @@ export async function startChild(
   self: Self,
   log: Reporter,
   id: string,
-  behaviour: Behaviour,
+  behavior: Behavior,
   extra: readonly unknown[] | undefined,
 ): Promise<StartReturn> {
   const count = await log.next(id);
-  const outcome = nth(behaviour.init ?? ['ok'], count);
+  const outcome = nth(behavior.init ?? ['ok'], count);
   const [kind, word = ''] = outcome.split(':');
   if (kind?.startsWith('start_') === true) log.add('not_started', id, count, outcome);
   switch (kind) {
@@ -57,7 +57,7 @@ export async function startChild(
     case 'start_return':
       return atom(word) as StartReturn;
     default: {
-      const args: ChildArgs = { log: log.ref, id, count, behaviour, outcome, extra, supervisor: self.pid };
+      const args: ChildArgs = { log: log.ref, id, count, behavior, outcome, extra, supervisor: self.pid };
       const result = await startClass(self, Child, args, placeOf(log.ref, id, count));
       return kind === 'ok_info' && result.kind === 'ok' ? { ...result, info: atom(word) } : result;
     }
@@ -74,13 +74,13 @@ export class Child extends GenServer<ChildArgs, never, unknown, unknown, ChildAr
 
   override async init(args: ChildArgs): Promise<InitResult<ChildArgs>> {
     const log = (this.#log = reporterOf(this.self, args.log));
-    const { id, count, behaviour, outcome, extra } = args;
-    this.self.trapExit(behaviour.trap_exit ?? false);
-    const delay = behaviour.init_delay_ms ?? 0;
+    const { id, count, behavior, outcome, extra } = args;
+    this.self.trapExit(behavior.trap_exit ?? false);
+    const delay = behavior.init_delay_ms ?? 0;
     await sleep(this.self, typeof delay === 'number' ? delay : nth(delay, count));
     const [kind, word = ''] = outcome.split(':');
     if (kind === 'ok' || kind === 'ok_info') {
-      await reportStart(log, id, count, this.self.pid, ...(extra === undefined ? [] : [new Shown(extra)]));
+      await reportStart(log, id, count, this.self.pid, ...(extra === undefined ? [] : [new LoggedTerm(extra)]));
       return Next.ok(args);
     }
     log.add('not_started', id, count, outcome);
@@ -98,14 +98,14 @@ export class Child extends GenServer<ChildArgs, never, unknown, unknown, ChildAr
   }
 
   override handleInfo(message: unknown, args: ChildArgs): CastResult<ChildArgs> {
-    this.#log?.add('info', args.id, args.count, new Shown(message));
+    this.#log?.add('info', args.id, args.count, new LoggedTerm(message));
     return Next.noreply(args);
   }
 
-  override async terminate(reason: unknown, { id, count, behaviour }: ChildArgs): Promise<void> {
-    this.#log?.add('terminating', id, count, new Shown(reason));
-    await sleep(this.self, behaviour.terminate_delay_ms ?? 0);
-    const [kind, word = ''] = (behaviour.terminate ?? 'ok').split(':');
+  override async terminate(reason: unknown, { id, count, behavior }: ChildArgs): Promise<void> {
+    this.#log?.add('terminating', id, count, new LoggedTerm(reason));
+    await sleep(this.self, behavior.terminate_delay_ms ?? 0);
+    const [kind, word = ''] = (behavior.terminate ?? 'ok').split(':');
     if (kind === 'exit') throw new ProcessExit(atom(word));
     if (kind === 'crash') throw new ProcessError(atom(word));
   }

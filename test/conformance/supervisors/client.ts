@@ -27,7 +27,7 @@ import {
   waitResponseIn,
 } from '../../../supervisors/server/request.ts';
 import { createActor, resultOf, type Actor } from './actor.ts';
-import { Shown, type Log, type Result } from './log.ts';
+import { LoggedTerm, type Log, type Result } from './log.ts';
 import type { ServerName } from '../../../supervisors/start/names.ts';
 import { kitRegistry } from './global-names.ts';
 import { KIT_MODULE } from './peers.ts';
@@ -72,7 +72,7 @@ export class Client {
     this.actor = createActor(
       scheduler,
       trapExit,
-      (message) => log.add('received', name, new Shown(message)),
+      (message) => log.add('received', name, new LoggedTerm(message)),
       isExpected,
     );
     void log.watch(this.actor.pid, name, 'client_down', name);
@@ -80,10 +80,10 @@ export class Client {
 
   /** Performs a step. Resolves to null if the operation has no result. */
   run(step: Step): Promise<Result | null> {
-    return this.actor.run(async (self) => this.#carryOut(self, step));
+    return this.actor.run(async (self) => this.#perform(self, step));
   }
 
-  runApart(step: Step): void {
+  runInBackground(step: Step): void {
     this.run(step).then(
       (result) => this.#log.add('result', this.#name, result),
       () => undefined,
@@ -94,7 +94,7 @@ export class Client {
     this.actor.run((self) => self.exit(reason)).catch(() => undefined);
   }
 
-  async #carryOut(self: Self, step: Step): Promise<Result | null> {
+  async #perform(self: Self, step: Step): Promise<Result | null> {
     let isVoid = false;
     const result = await resultOf(async () => {
       const value = await this.#operate(self, step);
@@ -134,7 +134,7 @@ export class Client {
     const how = (step['how'] as string | undefined) ?? 'start_link';
     const name = nameOf(step['name'] as Step | undefined);
     const args = { log: this.#log.ref, id, table: this.#servers[id] ?? {} };
-    if ('node' in step) return this.#startThere(self, this.#log.known.nodeOf(step['node'] as string), args, name);
+    if ('node' in step) return this.#startRemote(self, this.#log.known.nodeOf(step['node'] as string), args, name);
     this.#starts += 1;
     const options = {
       ...placeOf(this.#log.ref, id, this.#starts),
@@ -146,7 +146,7 @@ export class Client {
     return tuple(OK, tuple(result.pid, self.monitor(result.pid)));
   }
 
-  async #startThere(self: Self, node: Atom, args: ServerArgs, name: ServerName | undefined): Promise<unknown> {
+  async #startRemote(self: Self, node: Atom, args: ServerArgs, name: ServerName | undefined): Promise<unknown> {
     const ref = self.makeRef();
     const isAnswer = (message: unknown): message is readonly unknown[] =>
       isTagged(message, STARTED, 3) && isRef(message[1]) && message[1].equals(ref);

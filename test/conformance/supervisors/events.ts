@@ -7,7 +7,7 @@ import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
 export type Event = readonly unknown[];
 
 /** A term in an event. It is converted to JSON only when the event is read from the log. */
-export class Shown {
+export class LoggedTerm {
   readonly term: unknown;
   constructor(term: unknown) {
     this.term = term;
@@ -36,7 +36,7 @@ const RESULT: Atom = nameAtom('$result');
 /** Converts an event to a list that can be sent in a message. */
 export function packEvent(event: Event): unknown[] {
   return event.map((part) => {
-    if (part instanceof Shown) return tuple(SHOWN, part.term);
+    if (part instanceof LoggedTerm) return tuple(SHOWN, part.term);
     if (!isResult(part)) return part;
     const [kind, term] = Object.entries(part)[0] as [string, unknown];
     return tuple(RESULT, kind, term);
@@ -45,7 +45,7 @@ export function packEvent(event: Event): unknown[] {
 
 export function unpackEvent(packed: readonly unknown[]): Event {
   return packed.map((part) => {
-    if (isTagged(part, SHOWN, 2)) return new Shown(part[1]);
+    if (isTagged(part, SHOWN, 2)) return new LoggedTerm(part[1]);
     return isTagged(part, RESULT, 3) ? { [part[1] as string]: part[2] } : part;
   });
 }

@@ -9,12 +9,12 @@ import type { Self } from '../../../runtime/process/self.ts';
 import type { Atom } from '../../../runtime/term/atom.ts';
 import { pidThread, type Pid } from '../../../runtime/term/pid.ts';
 import { isTagged } from '../../../runtime/term/tuple.ts';
-import { isResult, Shown, stamp, unpackEvent, type Event, type Result } from './events.ts';
+import { isResult, LoggedTerm, stamp, unpackEvent, type Event, type Result } from './events.ts';
 import { KnownNames } from './names.ts';
-import { answer, ask, ASK, EVENT, offerReporter, watchOnThread, type LogRef, type Reporter } from './reporter.ts';
+import { answer, ask, ASK, EVENT, registerReporter, watchOnThread, type LogRef, type Reporter } from './reporter.ts';
 import { jsonOf, type Json, type PidNames } from './terms.ts';
 
-export { Shown, type Result } from './events.ts';
+export { LoggedTerm, type Result } from './events.ts';
 
 /** This exceeds the longest message exchange between two events, which is the start of a child. */
 const SETTLE_ROUNDS = 20;
@@ -48,7 +48,7 @@ export class Log implements Reporter, PidNames {
       return this.#serve(self);
     });
     this.ref = { key: `log${(logs += 1)}`, log, agents };
-    this.close = offerReporter(this);
+    this.close = registerReporter(this);
   }
 
   async #serve(self: Self): Promise<void> {
@@ -57,7 +57,7 @@ export class Log implements Reporter, PidNames {
       const message = await self.receive();
       if (isDeath(message)) {
         const event = this.#watches.get(message.ref.key);
-        if (event !== undefined) this.add(...event, new Shown(message.reason));
+        if (event !== undefined) this.add(...event, new LoggedTerm(message.reason));
       } else if (isTagged(message, EVENT, 3)) {
         this.#events.push({ at: message[1] as number, event: unpackEvent(message[2] as unknown[]) });
       } else if (isTagged(message, ASK, 5)) {
@@ -160,7 +160,7 @@ export class Log implements Reporter, PidNames {
 
   eventJson(event: Event): Json {
     return event.map((part) => {
-      if (part instanceof Shown) return jsonOf(part.term, this);
+      if (part instanceof LoggedTerm) return jsonOf(part.term, this);
       return isResult(part) ? this.resultJson(part) : (part as Json);
     });
   }

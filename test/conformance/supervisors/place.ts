@@ -55,7 +55,7 @@ export interface Place {
 
 const reporterUrl = new URL('./reporter.js', import.meta.url).href;
 const WORKER_THREADS = 2;
-const GONE_PATIENCE_MS = 3000;
+const EXIT_TIMEOUT_MS = 3000;
 
 export async function createPlace(placement: Placement): Promise<Place> {
   if (placement === 'thread') return { open: openThread, close: () => Promise.resolve() };
@@ -103,14 +103,14 @@ function openNode(node: LocalNode, agents: readonly Pid[], peers: KitPeers | nul
     env: realEnv,
     agents,
     peers,
-    isAlive: (pid) => isAliveThere(node, pid),
+    isAlive: (pid) => isAliveOnAnyNode(node, pid),
     async end(pids) {
       await peers?.killAll();
       const own = pids.filter((pid) => pid.nodeAtom === node.nodeAtom);
       await node.run(async (self) => {
         const waiting = own.map((pid) => isDown(self.monitor(pid)));
         for (const pid of own) self.exit(pid, Exit.kill);
-        for (const isGone of waiting) await self.receive(isGone, { timeoutMs: GONE_PATIENCE_MS, otherwise: null });
+        for (const isGone of waiting) await self.receive(isGone, { timeoutMs: EXIT_TIMEOUT_MS, otherwise: null });
       });
     },
   };
@@ -122,16 +122,16 @@ async function startAgents(node: LocalNode, threads: number): Promise<Pid[]> {
   return agents;
 }
 
-async function isAliveThere(node: LocalNode, pid: Pid): Promise<boolean> {
+async function isAliveOnAnyNode(node: LocalNode, pid: Pid): Promise<boolean> {
   if (pid.nodeAtom === node.nodeAtom) return (await node.processInfo(pid)) !== undefined;
-  return node.nodes().includes(pid.node) && !(await isGoneThere(node, pid));
+  return node.nodes().includes(pid.node) && !(await hasExitedRemotely(node, pid));
 }
 
 /**
  * Monitors the pid and then an unregistered name on the same node. The name always produces a DOWN, which arrives first
  * only if the process is alive.
  */
-function isGoneThere(node: LocalNode, pid: Pid): Promise<boolean> {
+function hasExitedRemotely(node: LocalNode, pid: Pid): Promise<boolean> {
   return node.run(async (self) => {
     const monitor = self.monitor(pid);
     self.monitor(tuple(nameAtom('$nobody'), pid.nodeAtom));

@@ -9,7 +9,7 @@ import { nameAtom, type Atom } from '../../../runtime/term/atom.ts';
 import { pidThread, type Pid } from '../../../runtime/term/pid.ts';
 import { isRef, type Ref } from '../../../runtime/term/ref.ts';
 import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
-import { packEvent, Shown, stamp, type Event } from './events.ts';
+import { packEvent, LoggedTerm, stamp, type Event } from './events.ts';
 import { useGlobalNames } from './global-names.ts';
 import { KnownNames, type NameList } from './names.ts';
 
@@ -38,7 +38,7 @@ const ANSWER: Atom = nameAtom('$kit_answer');
 const local = new Map<string, Reporter>();
 
 /** Registers a log on this thread under its key. Returns a function that unregisters it. */
-export function offerReporter(reporter: Reporter): () => void {
+export function registerReporter(reporter: Reporter): () => void {
   local.set(reporter.ref.key, reporter);
   return () => void local.delete(reporter.ref.key);
 }
@@ -90,9 +90,9 @@ class RemoteReporter implements Reporter {
   }
 
   async watch(pid: Pid, name: string, ...event: unknown[]): Promise<void> {
-    const isOfLog = pid.nodeAtom === this.ref.log.nodeAtom;
-    await ask(this.#self, this.ref.log, isOfLog ? 'name' : 'watch', name, pid, packEvent(event));
-    if (isOfLog) await watchOnThread(this.#self, this.ref, pid, event);
+    const isOnLogNode = pid.nodeAtom === this.ref.log.nodeAtom;
+    await ask(this.#self, this.ref.log, isOnLogNode ? 'name' : 'watch', name, pid, packEvent(event));
+    if (isOnLogNode) await watchOnThread(this.#self, this.ref, pid, event);
   }
 
   async names(): Promise<KnownNames> {
@@ -119,7 +119,7 @@ export async function agent(self: Self): Promise<void> {
       const [log, event] = watches.get(message.ref.key) ?? [];
       watches.delete(message.ref.key);
       if (log !== undefined)
-        self.send(log, tuple(EVENT, stamp(), [...(event ?? []), ...packEvent([new Shown(message.reason)])]));
+        self.send(log, tuple(EVENT, stamp(), [...(event ?? []), ...packEvent([new LoggedTerm(message.reason)])]));
     } else if (isTagged(message, ASK, 5)) {
       if (message[3] === 'watch') {
         const [log, pid, event] = message[4] as [Pid, Pid, unknown[]];

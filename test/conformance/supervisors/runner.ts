@@ -6,12 +6,12 @@ import { runSupervisorScenario, type SupervisorScenario } from './supervisor-sce
 import type { Json } from './terms.ts';
 
 /** The number of concurrent scenarios. It is low in the placements that wait in real time. */
-const AT_ONCE: Readonly<Record<Placement, number>> = { thread: 8, threads: 2, nodes: 1 };
+const CONCURRENCY: Readonly<Record<Placement, number>> = { thread: 8, threads: 2, nodes: 1 };
 /** The tolerated overrun of a wait. A step waits 30 ms, and the scenarios distinguish events that are 20 ms later. */
 const LATE_MS_MAX = 15;
 const ATTEMPTS_MAX = 10;
 /** The values of `requires` that mark a scenario as relevant to the placement `nodes`. */
-const OF_NODES = ['nodes', 'multi_call', 'global'];
+const MULTI_NODE_REQUIREMENTS = ['nodes', 'multi_call', 'global'];
 
 export interface KitOutput {
   trace(line: string): void;
@@ -40,7 +40,7 @@ function requiresOf({ scenario }: KitFile): readonly string[] {
  * of their exits, which is defined only if both children share a thread.
  */
 export function appliesTo(placement: Placement, kitFile: KitFile): boolean {
-  if (placement === 'nodes') return requiresOf(kitFile).some((need) => OF_NODES.includes(need));
+  if (placement === 'nodes') return requiresOf(kitFile).some((need) => MULTI_NODE_REQUIREMENTS.includes(need));
   const steps = (kitFile.scenario['steps'] ?? []) as readonly { readonly op?: unknown }[];
   return !steps.some(({ op }) => op === 'start_node' || (op === 'burst' && placement === 'threads'));
 }
@@ -56,14 +56,14 @@ export async function runSupervisorKit(
   const applying = files.filter((file) => appliesTo(placement, file));
   const together = applying.filter((file) => !isGlobal(file));
   const alone = applying.filter(isGlobal);
-  const failures = await runAll(together, placement, AT_ONCE[placement], output);
+  const failures = await runAll(together, placement, CONCURRENCY[placement], output);
   return failures + (await runAll(alone, placement, 1, output));
 }
 
 async function runAll(
   files: readonly KitFile[],
   placement: Placement,
-  atOnce: number,
+  concurrency: number,
   output: KitOutput,
 ): Promise<number> {
   const queue = [...files];
@@ -80,7 +80,7 @@ async function runAll(
     }
     await place.close();
   };
-  await Promise.all(Array.from({ length: Math.min(atOnce, queue.length) }, work));
+  await Promise.all(Array.from({ length: Math.min(concurrency, queue.length) }, work));
   return failures;
 }
 

@@ -67,7 +67,7 @@ class World {
   }
 
   async step(step: Step): Promise<Json> {
-    const result = await this.#carryOut(step);
+    const result = await this.#perform(step);
     const waitMs = (step['settle'] as number | undefined) ?? SETTLE_MS;
     await settle(
       this.#stage,
@@ -81,7 +81,7 @@ class World {
     return { op: step['op'] as string, result: shown, events, ...order };
   }
 
-  async #carryOut(step: Step): Promise<Result | null> {
+  async #perform(step: Step): Promise<Result | null> {
     switch (step['op']) {
       case 'wait':
         await this.#pause(step['ms'] as number);
@@ -101,7 +101,7 @@ class World {
       default: {
         const client = this.client((step['client'] as string | undefined) ?? 'main');
         if (step['async'] !== true) return Promise.race([client.run(step), this.#endOf(client)]);
-        client.runApart(step);
+        client.runInBackground(step);
         return null;
       }
     }

@@ -17,7 +17,7 @@ import {
 import { callServer, castServer, replyTo } from '../../../supervisors/server/call.ts';
 import { resultOf } from './actor.ts';
 import { sleep } from './child.ts';
-import { Shown } from './events.ts';
+import { LoggedTerm } from './events.ts';
 import { KnownNames } from './names.ts';
 import { reporterOf, type LogRef, type Reporter } from './reporter.ts';
 import { readOutcome } from './outcomes.ts';
@@ -84,7 +84,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   }
 
   override async handleCall(request: unknown, from: From, state: unknown): Promise<CallResult<unknown, never>> {
-    this.#report('call', new Shown(request));
+    this.#report('call', new LoggedTerm(request));
     this.#names = await this.#reporter.names();
     const actions = this.#find('call', request);
     if (actions === undefined) {
@@ -106,7 +106,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   }
 
   override async terminate(reason: unknown, state: unknown): Promise<void> {
-    this.#report('terminate', new Shown(reason));
+    this.#report('terminate', new LoggedTerm(reason));
     this.#names = await this.#reporter.names();
     await this.#run(this.#table.terminate ?? [], state, 'other', reason);
   }
@@ -131,7 +131,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
   }
 
   async #plain(kind: 'cast' | 'info' | 'continue', message: unknown, state: unknown): Promise<CastResult<unknown>> {
-    this.#report(kind, new Shown(message));
+    this.#report(kind, new LoggedTerm(message));
     this.#names = await this.#reporter.names();
     const actions = this.#find(kind, message);
     if (actions === undefined) return Next.noreply(state);
@@ -196,7 +196,7 @@ export class TableServer extends GenServer<unknown, never, unknown, unknown, Ser
     const term = (): unknown => this.#term(action[name as string], frame);
     switch (name) {
       case 'log':
-        this.#reporter.add('log', id, this.#count, new Shown(term()));
+        this.#reporter.add('log', id, this.#count, new LoggedTerm(term()));
         return true;
       case 'set':
         frame.state = term();

@@ -15,7 +15,7 @@ import { sleep } from './child.ts';
 import { Log, type Result } from './log.ts';
 import { settle, type Stage } from './place.ts';
 import { specOf, startTop, type TreeJson } from './tree.ts';
-import { jsonOf, termOf, wordOf, type Json } from './terms.ts';
+import { jsonOf, termOf, atomOrTermOf, type Json } from './terms.ts';
 
 export type Step = Readonly<Record<string, Json>>;
 
@@ -74,7 +74,7 @@ class World {
   async step(step: Step): Promise<Json> {
     const op = step['op'] as string;
     const made = await this.#driver.run(async (self) => {
-      const outcome = await this.#carryOut(self, op, step);
+      const outcome = await this.#perform(self, op, step);
       const waitMs = (step['settle'] as number | undefined) ?? SETTLE_MS;
       await settle(
         this.#stage,
@@ -119,7 +119,7 @@ class World {
     });
   }
 
-  async #carryOut(self: Self, op: string, step: Step): Promise<Result | ReadonlyMap<string, unknown> | null> {
+  async #perform(self: Self, op: string, step: Step): Promise<Result | ReadonlyMap<string, unknown> | null> {
     switch (op) {
       case 'start_link':
       case 'start_again':
@@ -135,7 +135,7 @@ class World {
         await this.#burst(self, step);
         return null;
       case 'async':
-        this.#carryOutApart(step);
+        this.#performInBackground(step);
         return null;
       default: {
         const request = this.#requestOf(self, op, step);
@@ -149,7 +149,7 @@ class World {
   /** Returns a function that performs the operation, or undefined if the operation has no result. */
   #requestOf(self: Self, op: string, step: Step): (() => unknown) | undefined {
     const ask = (request: unknown) => () => callServer(self, this.#supervisor(step), request, Infinity);
-    const id = (): unknown => ('child' in step ? this.#child(step) : wordOf(step['id'], this.#log));
+    const id = (): unknown => ('child' in step ? this.#child(step) : atomOrTermOf(step['id'], this.#log));
     switch (op) {
       case 'which_children':
       case 'count_children':
@@ -186,7 +186,7 @@ class World {
     );
     const auto = step['auto_shutdown'];
     try {
-      Supervisor.checkChildSpecs(specs, auto === undefined ? null : (wordOf(auto, this.#log) as AutoShutdown));
+      Supervisor.checkChildSpecs(specs, auto === undefined ? null : (atomOrTermOf(auto, this.#log) as AutoShutdown));
       return atom('ok');
     } catch (error) {
       if (error instanceof ChildSpecError) return tuple(atom('error'), error.reason);
@@ -260,10 +260,10 @@ class World {
     await resume(supervisor, { self });
   }
 
-  #carryOutApart(step: Step): void {
+  #performInBackground(step: Step): void {
     const call = step['call'] as Step;
     this.#scheduler.spawn(async (self) => {
-      const result = await this.#carryOut(self, call['op'] as string, call);
+      const result = await this.#perform(self, call['op'] as string, call);
       this.#log.add('result', step['as'], result);
     });
   }

@@ -37,7 +37,7 @@ export function termOf(json: Json | undefined, names: TermNames): unknown {
 }
 
 /** Like `termOf`, for the fields in which a plain string stands for an atom. */
-export function wordOf(json: Json | undefined, names: TermNames): unknown {
+export function atomOrTermOf(json: Json | undefined, names: TermNames): unknown {
   return typeof json === 'string' ? atom(json) : termOf(json, names);
 }
 

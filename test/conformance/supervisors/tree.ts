@@ -9,12 +9,12 @@ import {
   type SupervisorInit,
 } from '../../../supervisors/index.ts';
 import { startClass } from '../../../supervisors/start/start-class.ts';
-import { startChild, type Behaviour } from './child.ts';
+import { startChild, type Behavior } from './child.ts';
 import type { ServerName } from '../../../supervisors/start/names.ts';
 import type { Starter } from '../../../supervisors/start/start.ts';
 import { reporterOf, reportStart, type LogRef, type Reporter } from './reporter.ts';
 import { placeOf } from './spread.ts';
-import { termOf, wordOf, type Json, type TermNames } from './terms.ts';
+import { termOf, atomOrTermOf, type Json, type TermNames } from './terms.ts';
 
 export interface TreeJson {
   readonly [key: string]: Json;
@@ -50,9 +50,9 @@ const NAMES = { strategy: 'strategy', intensity: 'intensity', auto_shutdown: 'au
 
 function flagsOf(tree: TreeJson, names: TermNames): object {
   const flags: Record<string, unknown> = {};
-  for (const [kit, ours] of Object.entries(NAMES)) if (kit in tree) flags[ours] = wordOf(tree[kit], names);
+  for (const [kit, ours] of Object.entries(NAMES)) if (kit in tree) flags[ours] = atomOrTermOf(tree[kit], names);
   if ('period' in tree) {
-    const period = wordOf(tree['period'], names);
+    const period = atomOrTermOf(tree['period'], names);
     flags['periodMs'] = typeof period === 'number' ? period * 1000 : period;
   }
   return flags;
@@ -67,9 +67,9 @@ export function specOf(child: TreeJson, log: Reporter, names: TermNames, dynamic
   if ('raw' in child) return termOf(child['raw'], names) as ChildSpec;
   const spec: Record<string, unknown> = { id: atom(child['id'] as string), start: startOf(child, log, dynamic) };
   for (const field of ['restart', 'shutdown', 'type', 'significant']) {
-    if (field in child) spec[field] = wordOf(child[field], names);
+    if (field in child) spec[field] = atomOrTermOf(child[field], names);
   }
-  spec['modules'] = 'modules' in child ? wordOf(child['modules'], names) : [atom('$mod')];
+  spec['modules'] = 'modules' in child ? atomOrTermOf(child['modules'], names) : [atom('$mod')];
   return spec as unknown as ChildSpec;
 }
 
@@ -98,7 +98,7 @@ export function kitStart(
   const id = child['id'] as string;
   const nested = child['supervisor'] as TreeJson | undefined;
   if (nested !== undefined) return startTree(self, log, id, nested);
-  return startChild(self, log, id, (child['behaviour'] ?? {}) as Behaviour, dynamic ? extra : undefined);
+  return startChild(self, log, id, (child['behaviour'] ?? {}) as Behavior, dynamic ? extra : undefined);
 }
 
 async function startTree(self: Self, log: Reporter, id: string, tree: TreeJson): Promise<StartResult> {

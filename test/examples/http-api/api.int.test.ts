@@ -10,7 +10,7 @@ import { Machine, type RunningCommand } from '../../kv/tools/cli/command.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 
 const PROGRAM = exampleProgram('http-api');
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 class Site {
   readonly #machine: Machine;
@@ -69,7 +69,7 @@ class Site {
     return until(
       async () => (await this.health(number)).quorum,
       async () => JSON.stringify(await this.health(number)),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 
@@ -78,7 +78,7 @@ class Site {
     return until(
       async () => (await this.health(number)).waits.length === 0,
       async () => JSON.stringify(await this.health(number)),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 }
@@ -385,6 +385,6 @@ test('a node that answers requests is not healthy until a lost member has been r
   nodes[2]?.kill('SIGKILL');
   await nodes[2]?.ended;
   await site.start(3, '--name', 'n4@127.0.0.1');
-  await until(async () => (await site.put(3, '/kv/k', 1)).status === 200, undefined, PATIENCE_MS);
+  await until(async () => (await site.put(3, '/kv/k', 1)).status === 200, undefined, TIMEOUT_MS);
   assert.equal((await site.health(3)).quorum, false);
 });

@@ -9,7 +9,7 @@ import { freePort } from '../../kit/ports.ts';
 import { Machine, type RunningCommand } from '../../kv/tools/cli/command.ts';
 import { repositoryRoot } from '../../tooling/repository.ts';
 
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
 interface Step {
   readonly command: string;
@@ -30,7 +30,7 @@ function stepsOf(code: string): Step[] {
 
 function runShell(command: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn('sh', ['-c', command], { cwd: repositoryRoot, timeout: PATIENCE_MS });
+    const child = spawn('sh', ['-c', command], { cwd: repositoryRoot, timeout: TIMEOUT_MS });
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => (output += String(chunk)));
     child.stderr.on('data', (chunk: Buffer) => (output += String(chunk)));
@@ -41,7 +41,7 @@ function runShell(command: string): Promise<string> {
   });
 }
 
-function isAsPromised(line: string, promise: string): boolean {
+function matchesExpected(line: string, promise: string): boolean {
   const parts = promise.split('...').map((part) => part.replace(/[.*+?^${}()|[\]\\]/g, String.raw`\$&`));
   return new RegExp(`^${parts.join('.*')}$`).test(line);
 }
@@ -66,7 +66,7 @@ test('every command in the README of the HTTP example prints the documented outp
       }
       const lines = (await runShell(command)).split('\n').filter((line) => line !== '');
       const promised = step.promised ?? lines;
-      const fits = promised.every((promise, index) => isAsPromised(lines[index] ?? '', promise));
+      const fits = promised.every((promise, index) => matchesExpected(lines[index] ?? '', promise));
       assert.ok(fits, `${command}\nexpected ${promised.join('\n')}\nprinted  ${lines.join('\n')}`);
     }
   }

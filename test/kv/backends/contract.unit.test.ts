@@ -11,8 +11,8 @@ import {
   type Versioned,
 } from '../../../kv/backends/registers.ts';
 import { noQuorum, unknownOutcome } from '../../../kv/errors.ts';
-import { accepted, encodeValue } from '../../../kv/key.ts';
-import { Clockwork, settle } from '../../../kv/tools/testing/clockwork.ts';
+import { unwrapChecked, encodeValue } from '../../../kv/key.ts';
+import { VirtualClock, settle } from '../../../kv/tools/testing/clockwork.ts';
 import { CONTRACT, describeContract, type Check, type Store, type WithStore } from './contract.ts';
 
 /** Each defect, with the check that must detect it. */
@@ -39,7 +39,7 @@ const DEFECTS = [
 type Defect = (typeof DEFECTS)[number][0] | null;
 
 class MemoryStore implements Store {
-  readonly clockwork = new Clockwork();
+  readonly clockwork = new VirtualClock();
   readonly registers = new Map<RegisterKey, Versioned>();
   readonly listeners = new Set<HintListener>();
   readonly clients: Store['clients'];
@@ -105,7 +105,7 @@ class MemoryClient implements Registers {
     try {
       const value = change(current);
       if (value === KEEP) return this.#defect === 'KEEP that writes' ? (current?.value ?? KEEP) : KEEP;
-      if (this.#defect !== 'no size limit') accepted('change', encodeValue(value));
+      if (this.#defect !== 'no size limit') unwrapChecked('change', encodeValue(value));
       return value;
     } catch (error) {
       if (this.#defect === 'swallowed errors') return KEEP;

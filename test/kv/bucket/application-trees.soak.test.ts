@@ -12,7 +12,7 @@ const VOTERS = 3;
 const VALUE = 'x'.repeat(100_000);
 
 /** The steps that an application performs on a node. Nodes are identified by name. */
-class Programs {
+class Applications {
   log = '';
   readonly cluster: TestCluster;
   readonly #ephemeral: boolean;
@@ -50,7 +50,7 @@ interface Deploy {
 /** Starts members whose values take seconds to copy, and prepares one stopped successor node for each member. */
 function withDeploy(
   { storage, ephemeral = storage === 'memory', latencyMs = [100, 120] }: Deploy,
-  body: (programs: Programs, turns: readonly (readonly [old: string, successor: string])[]) => Promise<void>,
+  body: (applications: Applications, turns: readonly (readonly [old: string, successor: string])[]) => Promise<void>,
 ): Promise<void> {
   const options = {
     seed: 1,
@@ -61,13 +61,13 @@ function withDeploy(
     storage,
   } as const;
   return simulate(options, async (cluster) => {
-    const programs = new Programs(cluster, ephemeral);
+    const applications = new Applications(cluster, ephemeral);
     const turns = Array.from({ length: VOTERS }, (_, i) => [`n${i + 1}`, `n${VOTERS + i + 1}`] as const);
     for (const [, successor] of turns) await cluster.stop(successor);
-    for (const [old] of turns) await programs.startTree(old);
+    for (const [old] of turns) await applications.startTree(old);
     for (const [old] of turns) await cluster.node(old).run(() => PaxosKV.waitForBucket('jobs'));
     for (let key = 0; key < 60; key++) await cluster.node('n1').run(() => kv.set(key, VALUE, JOBS));
-    await body(programs, turns);
+    await body(applications, turns);
   });
 }
 
@@ -75,30 +75,32 @@ function withDeploy(
  * The ways to replace one node. Each starts while the old node runs, and ends when an orchestrator would move on to the
  * next node.
  */
-const ORDERS: Readonly<Record<string, (programs: Programs, old: string, successor: string) => Promise<unknown>>> = {
-  'the successor starts the bucket first': async (programs, old, successor) => {
-    await programs.cluster.restart(successor);
-    await programs.startTree(successor);
-    await programs.stop(old);
+const ORDERS: Readonly<
+  Record<string, (applications: Applications, old: string, successor: string) => Promise<unknown>>
+> = {
+  'the successor starts the bucket first': async (applications, old, successor) => {
+    await applications.cluster.restart(successor);
+    await applications.startTree(successor);
+    await applications.stop(old);
   },
-  'the successor starts the bucket after the old node has stopped': async (programs, old, successor) => {
-    await programs.cluster.restart(successor);
-    await programs.stop(old);
-    await programs.startTree(successor);
+  'the successor starts the bucket after the old node has stopped': async (applications, old, successor) => {
+    await applications.cluster.restart(successor);
+    await applications.stop(old);
+    await applications.startTree(successor);
   },
-  'the old node stops first, and only ready() is awaited': async (programs, old, successor) => {
-    await programs.stop(old);
-    await programs.cluster.restart(successor);
-    void programs.cluster.advance(500).then(() => programs.startTree(successor));
+  'the old node stops first, and only ready() is awaited': async (applications, old, successor) => {
+    await applications.stop(old);
+    await applications.cluster.restart(successor);
+    void applications.cluster.advance(500).then(() => applications.startTree(successor));
   },
 };
 
 for (const storage of ['memory', 'disk'] as const)
   for (const [order, turn] of Object.entries(ORDERS))
     test(`a bucket keeps its data through a rolling deploy in which ${order} (${storage})`, async () => {
-      await withDeploy({ storage }, async (programs, turns) => {
-        for (const [old, successor] of turns) await turn(programs, old, successor);
-        await programs.assertKept('n4');
+      await withDeploy({ storage }, async (applications, turns) => {
+        for (const [old, successor] of turns) await turn(applications, old, successor);
+        await applications.assertKept('n4');
       });
     });
 
@@ -106,15 +108,15 @@ for (const storage of ['memory', 'disk'] as const)
 for (const names of ['the same', 'new'] as const)
   for (const stops of ['its tree first', 'only the node'] as const)
     test(`a bucket keeps its data through a deploy with ${names} names that stops ${stops} and starts the tree late`, () =>
-      withDeploy({ storage: 'memory', ephemeral: false, latencyMs: [0.1, 5] }, async (programs, turns) => {
-        const { cluster } = programs;
+      withDeploy({ storage: 'memory', ephemeral: false, latencyMs: [0.1, 5] }, async (applications, turns) => {
+        const { cluster } = applications;
         for (const [old, successor] of turns) {
           const next = names === 'new' ? successor : old;
-          await (stops === 'only the node' ? cluster.stop(old) : programs.stop(old));
+          await (stops === 'only the node' ? cluster.stop(old) : applications.stop(old));
           await cluster.restart(next);
-          void cluster.advance(10_000).then(() => programs.startTree(next));
+          void cluster.advance(10_000).then(() => applications.startTree(next));
         }
         await cluster.advance(11_000);
-        await programs.assertKept(names === 'new' ? 'n4' : 'n1');
-        assert.doesNotMatch(programs.log, /data_lost|memory_reset/);
+        await applications.assertKept(names === 'new' ? 'n4' : 'n1');
+        assert.doesNotMatch(applications.log, /data_lost|memory_reset/);
       }));

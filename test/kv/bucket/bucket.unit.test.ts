@@ -16,8 +16,8 @@ import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertAnswer } from '../../kit/answers.ts';
-import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/answers.ts';
+import { eventually, settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 
 const TRAPPING = { trapExit: true };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
@@ -38,12 +38,12 @@ async function killAndWait(quorate: Quorate, name: string): Promise<void> {
   });
 }
 
-async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]> {
+async function startedThree(cluster: InProcessCluster): Promise<[Quorate, Quorate, Quorate]> {
   return (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
 }
 
 test('a bucket is a supervisor that is registered under the bucket name and has three registered children', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startedThree(cluster);
     const children = await a.node.run((self) => Supervisor.whichChildren(processOf(a, 'PaxosKV'), { self }));
     const pids = new Set(children.map((child) => child.pid?.key));
@@ -53,21 +53,21 @@ test('a bucket is a supervisor that is registered under the bucket name and has 
 });
 
 test('a killed acceptor restarts with its table intact and remains a member', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     await killAndWait(a, 'PaxosKV.Acceptor');
     await killAndWait(b, 'PaxosKV.Acceptor');
     await settled(a, b, c);
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('kept'), { ok: true, value: 1 });
     await c.stop();
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 }, 'the two restarted acceptors hold the value');
-    assertAnswer(await PaxosKV.put('kept', 2), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('kept'), { ok: true, value: 1 }, 'the two restarted acceptors hold the value');
+    assertResult(await PaxosKV.put('kept', 2), { ok: true, value: 1 });
   });
 });
 
 test('an acceptor whose step threw stops voting, and recovers its table from disk', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
@@ -75,18 +75,18 @@ test('an acceptor whose step threw stops voting, and recovers its table from dis
     const b1: Ballot = { epoch: before.epoch, round: before.clock + 1, proposer: 1 };
     // The cell is invalid, so the step throws after it has written the cell to the table.
     const broken = { kind: 'accept', epoch: before.epoch, key: 'broken', ballot: b1, cell: undefined, next: null };
-    assert.equal(engine.local(broken as unknown as RegisterRequest), null);
-    assert.equal(engine.local({ kind: 'read', epoch: before.epoch, key: 'kept', ballot: b1 })?.kind, 'inactive');
+    assert.equal(engine.handleLocal(broken as unknown as RegisterRequest), null);
+    assert.equal(engine.handleLocal({ kind: 'read', epoch: before.epoch, key: 'kept', ballot: b1 })?.kind, 'inactive');
     await eventually(() => cluster.logged.has('disk_recovered'));
     const recovered = () => localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
     await eventually(() => recovered()?.active === true);
     assert.deepEqual([...(recovered()?.keys.keys() ?? [])], [canonicalKey('kept', true)]);
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('kept'), { ok: true, value: 1 });
   });
 });
 
 test('a restarted acceptor monitors the owners of its ephemeral keys again', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     const pid = a.node.spawn(async (self) => void (await self.receive()));
     await PaxosKV.put('bound', 1, { pid });
@@ -98,17 +98,17 @@ test('a restarted acceptor monitors the owners of its ephemeral keys again', asy
 });
 
 test('a killed proposer is restarted, and the new proposer sees the values that were chosen', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     await killAndWait(a, 'PaxosKV.Proposer');
     await eventually(async () => (await PaxosKV.put('kept', 2).catch(() => null))?.ok === true);
-    assertAnswer(await PaxosKV.get('kept'), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('kept'), { ok: true, value: 1 });
   });
 });
 
 test('a restarted proposer inherits the clock of its node, so a put of an existing key needs one attempt', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     for (let i = 0; i < 10; i++) await b.node.run(() => PaxosKV.put('there', i));
     await killAndWait(a, 'PaxosKV.Proposer');
@@ -125,12 +125,12 @@ test('a restarted proposer inherits the clock of its node, so a put of an existi
 });
 
 test('buckets keep working and see membership changes after the cluster process restarts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('kept', 1);
     await killAndWait(a, '$cluster.Acceptor');
     // The read retries because the new process has not yet received the status of the other nodes.
-    assertAnswer(await PaxosKV.get('kept', { noQuorum: 'retry' }), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('kept', { noQuorum: 'retry' }), { ok: true, value: 1 });
     await settled(a, b, c);
     await b.stop();
     await c.stop();
@@ -140,7 +140,7 @@ test('buckets keep working and see membership changes after the cluster process 
 });
 
 test('malformed messages and messages of another version are dropped, are logged once, and crash no process', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await startedThree(cluster);
     const acceptor = processOf(a, 'PaxosKV.Acceptor');
     const proposer = processOf(a, 'PaxosKV.Proposer');
@@ -158,14 +158,14 @@ test('malformed messages and messages of another version are dropped, are logged
     const counts = (): number[] => ['bucket_error', 'cluster_error'].map((code) => cluster.logged.all(code).length);
     await eventually(() => counts().every((count) => count >= 2));
     assert.ok(processOf(a, '$cluster.Acceptor').equals(cluster1));
-    assertAnswer(await PaxosKV.put('key', 1), { ok: true, value: 1 });
+    assertResult(await PaxosKV.put('key', 1), { ok: true, value: 1 });
     assert.ok(processOf(a, 'PaxosKV.Acceptor').equals(acceptor) && processOf(a, 'PaxosKV.Proposer').equals(proposer));
     assert.deepEqual(counts(), [2, 2]);
   });
 });
 
 test('an ephemeral bucket has its own keys and is empty after a restart on all nodes, which affects no other bucket', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedThree(cluster);
     const start = (): Promise<Pid[]> =>
       Promise.all(
@@ -179,21 +179,21 @@ test('an ephemeral bucket has its own keys and is empty after a restart on all n
     await PaxosKV.waitForBucket('Mine', { timeoutMs: 5000 });
     await PaxosKV.put('key', 'mine', { bucket: 'Mine' });
     await PaxosKV.put('key', 'default');
-    assertAnswer(await PaxosKV.get('key', { bucket: 'Mine' }), { ok: true, value: 'mine' });
+    assertResult(await PaxosKV.get('key', { bucket: 'Mine' }), { ok: true, value: 'mine' });
     assert.deepEqual(await PaxosKV.keys({ bucket: 'Mine' }), ['key']);
     await Promise.all(
       nodes.map(({ node }, i) => node.run((self) => Supervisor.stop(pids[i] as Pid, Exit.shutdown, { self }))),
     );
-    assertAnswer(await PaxosKV.get('key', { bucket: 'Mine' }), { ok: false, error: 'no_bucket' });
+    assertResult(await PaxosKV.get('key', { bucket: 'Mine' }), { ok: false, error: 'no_bucket' });
     pids = await start();
     await PaxosKV.waitForBucket('Mine', { timeoutMs: 5000 });
-    assertAnswer(await PaxosKV.get('key', { bucket: 'Mine' }), NOT_FOUND);
-    assertAnswer(await PaxosKV.get('key'), { ok: true, value: 'default' });
+    assertResult(await PaxosKV.get('key', { bucket: 'Mine' }), NOT_FOUND);
+    assertResult(await PaxosKV.get('key'), { ok: true, value: 'default' });
   });
 });
 
 test('waitForBucket with a timeout of 0 reports whether the bucket is available now, although replies take time', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [, b, c] = await startedThree(cluster);
     await PaxosKV.waitForBucket();
     for (let i = 0; i < 20; i++) await PaxosKV.waitForBucket(undefined, { timeoutMs: 0 });
@@ -203,19 +203,19 @@ test('waitForBucket with a timeout of 0 reports whether the bucket is available 
 });
 
 test('a bucket name can be a string or an atom, including the name of an Object.prototype property', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const buckets = [nameAtom('Named'), '__proto__', 'constructor'];
     const [a, b] = await Promise.all([1, 2, 3].map((number) => cluster.start(number, { buckets })));
     for (const bucket of ['Named', ...buckets]) {
       await a?.node.run(() => PaxosKV.waitForBucket(bucket, { timeoutMs: 10_000 }));
-      assertAnswer(await a?.node.run(() => PaxosKV.put('key', 1, { bucket })), { ok: true, value: 1 });
-      assertAnswer(await b?.node.run(() => PaxosKV.get('key', { bucket })), { ok: true, value: 1 });
+      assertResult(await a?.node.run(() => PaxosKV.put('key', 1, { bucket })), { ok: true, value: 1 });
+      assertResult(await b?.node.run(() => PaxosKV.get('key', { bucket })), { ok: true, value: 1 });
     }
   });
 });
 
 test('the name option renames or unregisters the supervisor of a bucket, but not its children', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startedThree(cluster);
     const startedAs = (options: Parameters<typeof Bucket.startLink>[0]): Promise<void> =>
       a.node.run(async (self) => self.unlink(await Bucket.startLink(options, { self })));
@@ -231,7 +231,7 @@ test('the name option renames or unregisters the supervisor of a bucket, but not
 });
 
 test('a bucket whose supervisor is killed keeps its table and the configuration', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     await PaxosKV.put('key', 1);
     const epoch = b.status?.configuration?.epoch;
@@ -239,19 +239,19 @@ test('a bucket whose supervisor is killed keeps its table and the configuration'
     await b.node.run(() => PaxosKV.waitForBucket());
     await settled(a, b, c);
     assert.equal(b.status?.configuration?.epoch, epoch);
-    assertAnswer(await PaxosKV.put('other', 2), { ok: true, value: 2 });
+    assertResult(await PaxosKV.put('other', 2), { ok: true, value: 2 });
     await a.stop();
     for (const [key, value] of [
       ['key', 1],
       ['other', 2],
     ] as const) {
-      assertAnswer(await b.node.run(() => PaxosKV.get(key)), { ok: true, value });
+      assertResult(await b.node.run(() => PaxosKV.get(key)), { ok: true, value });
     }
   });
 });
 
 test('invalid bucket options are refused before anything starts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await cluster.start(1);
     const refused = (options: Parameters<typeof Bucket.startLink>[0], code: string): Promise<void> =>
       assert.rejects(
@@ -264,7 +264,7 @@ test('invalid bucket options are refused before anything starts', async () => {
 });
 
 test('siblings after a PauseUntil start when its function has resolved', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const { node } = await cluster.start(1);
     const order: string[] = [];
     const children = [
@@ -289,7 +289,7 @@ test('siblings after a PauseUntil start when its function has resolved', async (
 });
 
 test('waitForBucket resolves once a quorum is reached, and names the missing nodes when it times out', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await cluster.start(1);
     await assert.rejects(
       PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 100 }),
@@ -298,17 +298,17 @@ test('waitForBucket resolves once a quorum is reached, and names the missing nod
     const waiting = PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 5000 });
     await cluster.start(2);
     await waiting;
-    assertAnswer(await PaxosKV.put('key', 1), { ok: true, value: 1 });
+    assertResult(await PaxosKV.put('key', 1), { ok: true, value: 1 });
   });
 });
 
 test("a put with noQuorum: 'retry' completes once a quorum is reached", async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await cluster.start(1);
     const put = PaxosKV.put('key', 1, { noQuorum: 'retry' });
     const late = await PaxosKV.put('key', 1, { noQuorum: 'retry', timeoutMs: 120 });
-    assertAnswer(late, { ok: false, error: 'timeout', outcome: 'not-applied' });
+    assertResult(late, { ok: false, error: 'timeout', outcome: 'not-applied' });
     await cluster.start(2);
-    assertAnswer(await put, { ok: true, value: 1 });
+    assertResult(await put, { ok: true, value: 1 });
   });
 });

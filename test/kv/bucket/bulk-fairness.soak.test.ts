@@ -3,29 +3,29 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
-import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 
 const KEYS = Array.from({ length: 900 }, (_, i) => i);
 const HOUR_MS = 3_600_000;
 
 const putAll = (options: PutOptions): Promise<unknown> => Promise.all(KEYS.map((key) => PaxosKV.put(key, 0, options)));
 
-const MASSES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
+const MASS_EXPIRIES: Readonly<Record<string, (owner: Self) => Promise<unknown>>> = {
   'keys that are bound to a process': ({ pid }) => putAll({ pid }),
   'keys that are bound to a key': ({ pid }) => PaxosKV.put('root', 0, { pid }).then(() => putAll({ key: 'root' })),
   'keys that expire at the same time': () => putAll({ until: Date.now() + 1000 }),
 };
 
-for (const [what, fill] of Object.entries(MASSES)) {
+for (const [what, fill] of Object.entries(MASS_EXPIRIES)) {
   test(`the erasure of ${what} is spread over many event loop turns`, (t) =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       // Each reading of the monotonic clock advances it, so the result does not depend on the speed of the machine. The
       // system time lags behind until the test lets the keys expire.
       let [spentMs, stepMs, lateMs] = [0, 0, HOUR_MS];
@@ -43,22 +43,22 @@ for (const [what, fill] of Object.entries(MASSES)) {
           await self.receive();
         }),
       );
-      const { mock } = t.mock.method(Upkeep.prototype, 'eraseSoon');
+      const { mock } = t.mock.method(Maintenance.prototype, 'eraseSoon');
       [stepMs, lateMs] = [0.02, what.includes('time') ? -HOUR_MS : lateMs];
       await node.run((self) => self.exit(owner, Exit.kill));
       let most = 0;
-      const look = async (): Promise<void> => {
+      const sample = async (): Promise<void> => {
         for (let before = 0; stepMs > 0; await nextTurn()) {
           most = Math.max(most, mock.callCount() - before);
           before = mock.callCount();
         }
       };
-      const looking = look();
+      const sampling = sample();
       // The default timeout would be one of the long timers that are shortened above.
       const options = { timeoutMs: 600_000 };
       const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
-      await looking;
+      await sampling;
       assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);
     }));
 }
@@ -101,11 +101,11 @@ test('a stopping node waits for a slow singleton, but not for a singleton that n
     assert.equal(ended, 1);
   }));
 
-for (const [who, name] of [
+for (const [reader, name] of [
   ['a member', 'n2'],
   ['a non-voting node', 'n4'],
 ] as const)
-  test(`many concurrent reads of large values by ${who} all succeed`, () =>
+  test(`many concurrent reads of large values by ${reader} all succeed`, () =>
     simulate({ nodes: 4, clusterSize: 3, latencyMs: [20, 20], storage: 'memory' }, (cluster) =>
       cluster.node(name).run(async () => {
         const keys = Array.from({ length: 60 }, (_, i) => i);

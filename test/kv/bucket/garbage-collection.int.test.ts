@@ -13,16 +13,16 @@ import type { Ballot, Cell, Prepare } from '../../../kv/paxos/messages.ts';
 import { termToText } from '../../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
-import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 import { isSoak } from '../../kit/soak.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 
 const MINE = { bucket: 'Mine' };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 const QUICK = { collectAfterMs: 100, settleAfterMs: 300 };
 
 /** Starts three nodes with the bucket `Mine`, whose sweep has short delays. */
-async function startedMine(cluster: InsideCluster): Promise<Quorate[]> {
+async function startedMine(cluster: InProcessCluster): Promise<Quorate[]> {
   const nodes = await cluster.startSettled(1, 2, 3);
   for (const node of nodes) await startMine(node);
   await PaxosKV.waitForBucket('Mine', { timeoutMs: 120_000 });
@@ -62,7 +62,7 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
     historyCut: ZERO,
   };
   const message: Prepare = { kind: 'prepare', epoch: b.epoch, key: canonicalKey(key), ballot: b, fast };
-  localBucket(quorate.node.scheduler, 'Mine')?.acceptor?.local(message);
+  localBucket(quorate.node.scheduler, 'Mine')?.acceptor?.handleLocal(message);
   assert.deepEqual(acceptorOf(quorate).keys.get(message.key)?.acceptedAt, b);
 }
 
@@ -70,7 +70,7 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
 const ROUNDS = isSoak ? 6 : 2;
 
 test('thousands of erased keys leave no entry on any member', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a] = nodes as [Quorate];
     for (let round = 0; round < ROUNDS; round++) {
@@ -87,13 +87,13 @@ test('thousands of erased keys leave no entry on any member', async () => {
         () => `round ${round}: ${sizes(nodes)} entries are left`,
       );
     }
-    assertAnswer(await PaxosKV.get('0 0', MINE), NOT_FOUND);
-    for (const node of nodes) assert.equal(localBucket(node.node.scheduler, 'Mine')?.acceptor?.upkeep.size, 0);
+    assertResult(await PaxosKV.get('0 0', MINE), NOT_FOUND);
+    for (const node of nodes) assert.equal(localBucket(node.node.scheduler, 'Mine')?.acceptor?.maintenance.size, 0);
   });
 });
 
 test('a purged key can be put again and gets a higher version', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b] = nodes as [Quorate, Quorate];
     const versions: Ballot[] = [];
@@ -110,7 +110,7 @@ test('a purged key can be put again and gets a higher version', async () => {
 });
 
 test('a put of a new key never has an unknown outcome because other keys are being purged', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const deadline = performance.now() + 2000;
     const churn = async ({ node }: Quorate, name: string): Promise<void> => {
@@ -122,7 +122,7 @@ test('a put of a new key never has an unknown outcome because other keys are bei
     };
     const fresh = async ({ node }: Quorate, name: string): Promise<void> => {
       for (let i = 0; performance.now() < deadline; i++)
-        assertAnswer(await node.run(() => PaxosKV.put(`${name} ${i}`, i, MINE)), { ok: true, value: i });
+        assertResult(await node.run(() => PaxosKV.put(`${name} ${i}`, i, MINE)), { ok: true, value: i });
     };
     const workers = nodes.flatMap((node, n) =>
       Array.from({ length: 10 }, (_, w) => [churn(node, `bound ${n} ${w}`), fresh(node, `fresh ${n} ${w}`)]).flat(),
@@ -135,12 +135,12 @@ test('a put of a new key never has an unknown outcome because other keys are bei
 test('purge requests are delayed by at least 100 ms', async () => {
   const env = new VirtualEnv();
   const sent: number[] = [];
-  const forgetting = new PurgeDelay(env, (messages) => {
+  const purgeDelay = new PurgeDelay(env, (messages) => {
     for (const { ballot: b } of messages) sent.push(b.round, env.now());
   });
   const add = (r: number): void => {
     const b = { epoch: 1, round: r, proposer: 1 };
-    forgetting.add({ kind: 'purge', epoch: 1, key: 'k', ballot: b, floor: { epoch: 1, round: r + 1, proposer: 0 } });
+    purgeDelay.add({ kind: 'purge', epoch: 1, key: 'k', ballot: b, lowWater: { epoch: 1, round: r + 1, proposer: 0 } });
   };
   const start = env.now();
   add(1);
@@ -152,19 +152,19 @@ test('purge requests are delayed by at least 100 ms', async () => {
     [1, 200, 2, 200],
   );
   add(3);
-  forgetting.close();
+  purgeDelay.close();
   await env.advance(1000);
   assert.equal(sent.length, 4);
 });
 
 test('reads of missing keys leave no entries', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     // An acceptance on one member forces the get to run a round of its own.
     const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
     for (let i = 0; i < 50; i++)
       takeFast(nodes[0] as Quorate, `asked${i}`, { epoch: e, round: clock + 1 + i, proposer: 1 });
-    for (let i = 0; i < 100; i++) assertAnswer(await PaxosKV.get(`asked${i}`, MINE), NOT_FOUND);
+    for (let i = 0; i < 100; i++) assertResult(await PaxosKV.get(`asked${i}`, MINE), NOT_FOUND);
     await eventually(
       () => isEmpty(nodes),
       () => sizes(nodes),
@@ -173,20 +173,20 @@ test('reads of missing keys leave no entries', async () => {
 });
 
 test('a fast value of a dead proposer is marked as chosen if all members accepted it, and is removed otherwise', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
     for (const node of nodes) takeFast(node, 'taken', { epoch: e, round: clock + 1, proposer: 1 });
     takeFast(nodes[1] as Quorate, 'lost', { epoch: e, round: clock + 2, proposer: 1 });
     await eventually(() => nodes.every((node) => acceptorOf(node).keys.get(canonicalKey('taken'))?.chosen === true));
     await eventually(() => nodes.every((node) => !acceptorOf(node).keys.has(canonicalKey('lost'))));
-    assertAnswer(await PaxosKV.get('taken', MINE), { ok: true, value: 'half' });
-    assertAnswer(await PaxosKV.get('lost', MINE), NOT_FOUND);
+    assertResult(await PaxosKV.get('taken', MINE), { ok: true, value: 'half' });
+    assertResult(await PaxosKV.get('lost', MINE), NOT_FOUND);
   });
 });
 
 test('a member that is down blocks purging but not erasing, and the keys are purged when it returns', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b, c] = nodes as [Quorate, Quorate, Quorate];
     const pid = a.node.spawn(async (self) => void (await self.receive()));
@@ -207,12 +207,12 @@ test('a member that is down blocks purging but not erasing, and the keys are pur
       () => [a, b, back].every((node) => acceptorOf(node).active && acceptorOf(node).keys.size === 1),
       () => sizes([a, b, back]),
     );
-    assertAnswer(await PaxosKV.get('kept', MINE), { ok: true, value: 2 });
+    assertResult(await PaxosKV.get('kept', MINE), { ok: true, value: 2 });
   });
 });
 
 test('a tombstone whose proposer died is marked as chosen even while a member is down', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a, b, c] = nodes as [Quorate, Quorate, Quorate];
     await c.node.stop();
@@ -237,7 +237,7 @@ test('a tombstone whose proposer died is marked as chosen even while a member is
         cell,
         next: null,
       } as const;
-      localBucket(node.scheduler, 'Mine')?.acceptor?.local(accept);
+      localBucket(node.scheduler, 'Mine')?.acceptor?.handleLocal(accept);
     }
     await eventually(() => [a, b].every((one) => acceptorOf(one).keys.get(canonicalKey('erased'))?.chosen === true));
   });

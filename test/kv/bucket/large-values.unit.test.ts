@@ -18,22 +18,30 @@ const KEYS = 40;
 const config = configOf(3);
 
 /** Creates an acceptor whose acceptances are not known to be chosen. */
-function holding(valueBytes: number): Acceptor {
+function acceptorWithValues(valueBytes: number): Acceptor {
   const acceptor = createAcceptor(config.members[0] as Member, false);
   adopt(acceptor, config, 1);
   const b = { epoch: 1, round: 1, proposer: 1 };
   const cell = { ...EMPTY, live: true, created: b, value: 'x'.repeat(valueBytes) };
-  const entry = { promised: b, acceptedAt: b, fast: false, cell, chosen: false, acceptedEpoch: 1, floorBefore: ZERO };
+  const entry = {
+    promised: b,
+    acceptedAt: b,
+    fast: false,
+    cell,
+    chosen: false,
+    acceptedEpoch: 1,
+    lowWaterBefore: ZERO,
+  };
   for (let key = 0; key < KEYS; key++) acceptor.keys.set(`${key}`, { ...entry, seen: null });
   return acceptor;
 }
 
 function pausesOfSweep(valueBytes: number): number {
   const pauses: (() => void)[] = [];
-  const env: Env = { ...realEnv, setTimer: (_ms, goOn) => (pauses.push(goOn), { cancel: () => undefined }) };
+  const env: Env = { ...realEnv, setTimer: (_ms, resume) => (pauses.push(resume), { cancel: () => undefined }) };
   const chores = { collect: () => assert.fail(), settle: () => assert.fail() };
-  new Sweep({ env, sweepTimes: SWEEP_TIMES, proposer: null }, holding(valueBytes), chores).begin();
-  for (const goOn of pauses) goOn();
+  new Sweep({ env, sweepTimes: SWEEP_TIMES, proposer: null }, acceptorWithValues(valueBytes), chores).begin();
+  for (const resume of pauses) resume();
   return pauses.length;
 }
 

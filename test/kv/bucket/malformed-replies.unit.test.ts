@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
 import { learnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
-import { writePart } from '../../../kv/bucket/listing.ts';
+import { writeKeysPage } from '../../../kv/bucket/listing.ts';
 import { PaxosKV } from '../../../kv/index.ts';
 import { firstConfig } from '../../../kv/membership/config.ts';
 import type { Member } from '../../../kv/paxos/messages.ts';
@@ -12,21 +12,21 @@ import { Table } from '../../../kv/storage/table.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { GenServer, type From } from '../../../supervisors/index.ts';
 import { CHOSEN } from '../kit/chosen.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/cluster-inside.ts';
 import { kvOf } from '../kit/bound.ts';
 
 const ALONE = { clusterSize: 1 };
 const KEY = canonicalKey('key', true);
-const NO_KEY = `${KEY}!`;
+const MALFORMED_KEY = `${KEY}!`;
 
 test('a member catches up from another member if a key listing is malformed', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const { node } = await cluster.start(1, ALONE);
-    const listed = { 'x@127.0.0.1': NO_KEY, 'y@127.0.0.1': KEY };
+    const listed = { 'x@127.0.0.1': MALFORMED_KEY, 'y@127.0.0.1': KEY };
     for (const [name, key] of Object.entries(listed)) {
       const other = await cluster.stranger(name);
       t.after(() => other.stop());
-      const part = writePart({ next: SHARDS, entries: [[key, CHOSEN]] }, null);
+      const part = writeKeysPage({ next: SHARDS, entries: [[key, CHOSEN]] }, null);
       other.spawn(async (self) => GenServer.reply(((await self.receive()) as From[])[1] as From, part), {
         name: 'PaxosKV.Acceptor',
       });
@@ -36,7 +36,7 @@ test('a member catches up from another member if a key listing is malformed', (t
     const fetched: string[] = [];
     const table = new Table({ id: 0, bucket: 'PaxosKV', createdEpoch: 1 }, members[0] as Member);
     table.adopt(config, 1);
-    const missing = { acceptor: table.acceptor, isOver: () => false, fetch: (key: string) => fetched.push(key) };
+    const missing = { acceptor: table.acceptor, isCanceled: () => false, fetch: (key: string) => fetched.push(key) };
     const catching = node.spawn(catchUp('PaxosKV', missing));
     await eventually(() => !node.isAlive(catching));
     assert.deepEqual(fetched, [KEY]);
@@ -44,7 +44,7 @@ test('a member catches up from another member if a key listing is malformed', (t
   }));
 
 test('a watch that receives a malformed entry reports a gap and continues', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const { node } = await cluster.start(1, ALONE);
     await node.run(() => PaxosKV.waitForBucket('PaxosKV'));
     await kvOf({ node }).set('key', 1);
@@ -54,7 +54,7 @@ test('a watch that receives a malformed entry reports a gap and continues', () =
     });
     await eventually(() => seen.length === 1);
     for (const { pid } of node.scheduler.processes())
-      node.send(pid, learnedTerm(1, [{ kind: 'cell', key: NO_KEY, cell: CHOSEN.cell }]));
+      node.send(pid, learnedTerm(1, [{ kind: 'cell', key: MALFORMED_KEY, cell: CHOSEN.cell }]));
     await eventually(() => seen.length === 2);
     await kvOf({ node }).set('key', 2);
     await eventually(() => seen.length === 3);

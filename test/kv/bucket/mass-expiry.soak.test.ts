@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import type { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket, type BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';
@@ -37,7 +37,7 @@ test('the remaining members share the erasure of the keys of a crashed node and 
     cluster.crash(n3);
     let most = 0;
     await cluster.until(() => {
-      const waiting = Math.max(...buckets.map(({ acceptor }) => acceptor?.upkeep.size ?? 0));
+      const waiting = Math.max(...buckets.map(({ acceptor }) => acceptor?.maintenance.size ?? 0));
       most = Math.max(most, waiting);
       return most > 0 && waiting === 0;
     });
@@ -113,7 +113,7 @@ test('garbage collection tasks that are not yet due do not delay a mass expiry',
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
     const bucket = await bucketOf(n1);
-    const upkeep = bucket.acceptor?.upkeep as Upkeep;
+    const upkeep = bucket.acceptor?.maintenance as Maintenance;
     let others = 0;
     const isDone = (): boolean => {
       while (upkeep.size < 300) upkeep.fetchLater(canonicalKey(`other ${others++}`), ZERO);

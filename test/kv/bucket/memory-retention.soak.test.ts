@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Upkeep } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
 import { localBucket } from '../../../kv/bucket/context.ts';
 import { Bucket, cron, kv, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
-import { accepted, encodeKey } from '../../../kv/key.ts';
+import { unwrapChecked, encodeKey } from '../../../kv/key.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
 import { storageAt } from '../../../kv/storage/replica.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { heapKept, memoryKept } from '../../kit/heap.ts';
+import { retainedHeap, retainedMemory } from '../../kit/heap.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { paxosKvOf } from '../kit/bound.ts';
@@ -42,16 +42,16 @@ async function start(t: TestContext | null, more: QuorateOptions = {}): Promise<
 test('a node does not retain the replies of a worker thread', async (t) => {
   const { node } = await start(t, { threads: 1 });
   for (let i = 0; i < 500; i++) await node.spawn(RACING, 'answer', [], { thread: 1 });
-  const before = memoryKept().arrayBuffers;
+  const before = retainedMemory().arrayBuffers;
   for (let i = 0; i < 20; i++) await node.processes();
-  const bytes = memoryKept().arrayBuffers - before;
+  const bytes = retainedMemory().arrayBuffers - before;
   assert.ok(bytes < 1e6, `${bytes} bytes`);
 });
 
 test('a stopped node can be garbage collected after a node with another name has started', async (t) => {
   const ref = await start(null).then((first) => first.stop().then(() => new WeakRef(first)));
   await start(t);
-  heapKept();
+  retainedHeap();
   assert.ok(ref.deref() === undefined);
 });
 
@@ -64,7 +64,7 @@ test('a node does not retain the values of stopped buckets, except for the most 
       await Promise.all(Array.from({ length: 100 }, (_, key) => kv.update(key, () => 'x'.repeat(20_000), { bucket })));
       await Supervisor.stop(tree);
     });
-    return heapKept();
+    return retainedHeap();
   };
   const before = await keptAfter('first');
   for (let day = 0; day < 8; day++) await keptAfter(`day${day}`);
@@ -76,9 +76,9 @@ test('pausing a new schedule retains no memory for the other schedules', async (
   await start(t);
   const names = Array.from({ length: 600 }, (_, i) => `tenant ${i}`);
   for (const name of names) cron(name, '@yearly', () => undefined);
-  const before = heapKept();
+  const before = retainedHeap();
   const paused = names.map((name) => cron.pause(name));
-  const bytes = (heapKept() - before) / names.length;
+  const bytes = (retainedHeap() - before) / names.length;
   await Promise.all(paused);
   assert.ok(bytes < 10_000, `${bytes} bytes for each`);
 });
@@ -90,9 +90,9 @@ test('the buffer of pending disk writes is bounded, and a write that does not fi
   await paxosKvOf({ node }).put('large', 'x'.repeat(1e6));
   const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor ?? assert.fail();
   const { epoch, clock } = acceptor.core;
-  const key = accepted('key', encodeKey('large'));
+  const key = unwrapChecked('key', encodeKey('large'));
   const ballot = { epoch, round: clock + 1, proposer: 7 };
-  for (let i = 0; i < 400; i++) acceptor.local({ kind: 'prepare', epoch, key, ballot, fast: null });
+  for (let i = 0; i < 400; i++) acceptor.handleLocal({ kind: 'prepare', epoch, key, ballot, fast: null });
   assert.equal(Math.floor((storageAt(node.scheduler)?.pendingBytes ?? 0) / 2 ** 20), 256);
   assert.deepEqual(await paxosKvOf({ node }).put('next', 1, { timeoutMs: 120_000, noQuorum: 'retry' }), {
     ok: true,
@@ -104,9 +104,9 @@ test('a member fetches missed keys no faster than its disk can store them', asyn
   const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
   const unsynced: (() => void)[] = [];
   const storage = { pendingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
-  const upkeep = new Upkeep(shared, storage as never, shared.acceptor?.core ?? assert.fail());
+  const upkeep = new Maintenance(shared, storage as never, shared.acceptor?.core ?? assert.fail());
   t.after(() => upkeep.close());
-  for (let i = 0; i < 1000; i++) upkeep.fetchLater(accepted('key', encodeKey(i)), ZERO);
+  for (let i = 0; i < 1000; i++) upkeep.fetchLater(unwrapChecked('key', encodeKey(i)), ZERO);
   await until(() => upkeep.size < 1000);
   assert.ok(unsynced.length > 0 && upkeep.size > 0);
   await until(() => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
-import { readPart } from '../../../kv/bucket/listing.ts';
+import { readKeysPage } from '../../../kv/bucket/listing.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import { FIRST_ROUND_MAX, firstConfig } from '../../../kv/membership/config.ts';
 import { assertVersion, readConfig } from '../../../kv/membership/messages.ts';
@@ -12,8 +12,8 @@ import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
 
 test('a list with millions of elements is refused before it is decoded', () => {
-  assert.equal(readPart(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
-  assert.throws(() => readPart(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
+  assert.equal(readKeysPage(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
+  assert.throws(() => readKeysPage(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
   assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
   assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
 });

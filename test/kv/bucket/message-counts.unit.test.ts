@@ -7,11 +7,11 @@ import { localBucket } from '../../../kv/bucket/context.ts';
 import { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { readRequests, type RequestBatch } from '../../../kv/bucket/wire.ts';
 import type { ProposerLimits } from '../../../kv/paxos/proposer-state.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/cluster-inside.ts';
 
 const COUNT = 20;
 const OTHERS = 2;
-const PATIENT: Partial<ProposerLimits> = { attemptMs: 60_000, slowMsMin: 5000, slowMsMax: 5000 };
+const LONG_TIMEOUTS: Partial<ProposerLimits> = { attemptMs: 60_000, slowMsMin: 5000, slowMsMax: 5000 };
 
 class Counts {
   readonly requests: Record<string, number> = {};
@@ -23,7 +23,7 @@ class Counts {
       const { acceptor, proposer } = shared ?? {};
       assert.ok(acceptor instanceof AcceptorEngine && proposer instanceof ProposerEngine);
       // Long timeouts keep a brief pause of the machine from causing retries, which would add messages.
-      Object.assign(proposer.core, { limits: { ...proposer.core.limits, ...PATIENT } });
+      Object.assign(proposer.core, { limits: { ...proposer.core.limits, ...LONG_TIMEOUTS } });
       const onRequests = acceptor.onRequests.bind(acceptor);
       acceptor.onRequests = (batch: RequestBatch) => {
         readRequests(batch, ({ kind }) => {
@@ -67,7 +67,7 @@ class Counts {
 }
 
 test('each operation sends the number of messages that the protocol specifies', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     const [a, b] = nodes as [Quorate, Quorate];
     const counts = new Counts(nodes);

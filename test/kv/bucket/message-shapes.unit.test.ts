@@ -55,14 +55,14 @@ const requests: RegisterRequest[] = [
   { kind: 'prepare', epoch: 3, key: 'odd', ballot: b, fast: changed },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: changed, next: { ...b, round: 42 } },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: null },
-  { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, guard } },
-  { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, guard }, next: null },
+  { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, fencing: guard } },
+  { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, fencing: guard }, next: null },
   { kind: 'read', epoch: 3, key: 'r', ballot: b },
   { kind: 'chosen', epoch: 3, key: 'c', ballot: b, fast: true },
-  { kind: 'purge', epoch: 3, key: 'f', ballot: b, floor: { epoch: 3, round: 42, proposer: 0 } },
+  { kind: 'purge', epoch: 3, key: 'f', ballot: b, lowWater: { epoch: 3, round: 42, proposer: 0 } },
 ];
 
-const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, floorBefore: older };
+const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, lowWaterBefore: older };
 const seen = older;
 const answer = { from: 2, epoch: 3, ballot: b, clock: 99 };
 const config: Config = nextConfig(configOf(3), { kind: 'destroy', bucket: 'old' });
@@ -81,7 +81,7 @@ const replies: RegisterReply[] = [
     acceptedEpoch: 0,
   },
   { kind: 'accepted', ...answer },
-  { kind: 'nack', ...answer, promised: older, floor: ZERO },
+  { kind: 'nack', ...answer, promised: older, lowWater: ZERO },
   { kind: 'state', ...answer, ...holding },
   { kind: 'oldEpoch', ...answer, config },
   { kind: 'behind', ...answer },
@@ -94,13 +94,13 @@ function bytesOf(write: (writer: TermWriter) => void): Uint8Array {
 }
 
 /** Returns the term as another node would receive it. */
-function travel(term: unknown): unknown {
+function roundTrip(term: unknown): unknown {
   return decodeTerm(encodeTerm(term));
 }
 
 test('a batch of requests survives encoding and decoding', () => {
   const bytes = bytesOf((writer) => requests.forEach((request) => pushRequest(writer, request)));
-  const batch = readRequestTerm(travel(requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes)));
+  const batch = readRequestTerm(roundTrip(requestTerm(pid, { recipientId: 7, nonce: P }, 3, P, bytes)));
   assert.ok(batch !== null && batch.from.equals(pid));
   const arrived: RegisterRequest[] = [];
   readRequests(batch, (request) => arrived.push(request));
@@ -110,7 +110,7 @@ test('a batch of requests survives encoding and decoding', () => {
 
 test('a batch of replies survives encoding and decoding', () => {
   const bytes = bytesOf((writer) => replies.forEach((reply) => pushReply(writer, reply)));
-  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
+  const batch = readReplyTerm(roundTrip(replyTerm(P, 2, 3, 99, bytes)));
   assert.ok(batch);
   const arrived: RegisterReply[] = [];
   readReplies(batch, new Map([[b.round, { ballot: b }]]), (reply) => arrived.push(reply));
@@ -125,7 +125,7 @@ test('the reply to an accepted fast cell takes two bytes', () => {
 test('votes for finished rounds are dropped, but replies about epochs are kept', () => {
   const late: RegisterReply = { kind: 'accepted', ...answer, ballot: { ...b, round: 50 } };
   const bytes = bytesOf((writer) => [...replies, late].forEach((reply) => pushReply(writer, reply)));
-  const batch = readReplyTerm(travel(replyTerm(P, 2, 3, 99, bytes)));
+  const batch = readReplyTerm(roundTrip(replyTerm(P, 2, 3, 99, bytes)));
   assert.ok(batch);
   const arrived: RegisterReply[] = [];
   readReplies(batch, new Map([[50, { ballot: { ...b, round: 50 } }]]), (reply) => arrived.push(reply));
@@ -169,7 +169,11 @@ function replyMessage(reply: RegisterReply): Message {
 
 function requestMessage(request: RegisterRequest): Message {
   const bytes = bytesOf((to) => pushRequest(to, request));
-  return { name: request.kind, term: requestTerm(pid, { seal: 7, ticket: P }, 3, P, bytes), read: readOneRequest };
+  return {
+    name: request.kind,
+    term: requestTerm(pid, { recipientId: 7, nonce: P }, 3, P, bytes),
+    read: readOneRequest,
+  };
 }
 
 const messages = [...requests.map(requestMessage), ...replies.map(replyMessage)];
@@ -178,7 +182,7 @@ const messages = [...requests.map(requestMessage), ...replies.map(replyMessage)]
  * Yields every copy of `term` in which one part is replaced, truncated or extended, together with the path of that
  * part. Lists of objects are not truncated, because a shorter list is valid.
  */
-function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]> {
+function* corruptions(term: unknown, path = ''): Generator<readonly [unknown, string]> {
   if (term instanceof Uint8Array) {
     for (let end = 1; end < term.length; end++) yield [term.slice(0, end), `${path} cut at ${end}`];
     yield [new Uint8Array([...term, 0]), `${path} with more`];
@@ -195,7 +199,7 @@ function* spoilt(term: unknown, path = ''): Generator<readonly [unknown, string]
     const at = `${path}/${name}`;
     yield [rebuild(i, nameAtom('corrupted')), at];
     if (typeof part === 'number') yield [rebuild(i, -1.5), `${at} below zero`];
-    for (const [inner, place] of spoilt(part, at)) yield [rebuild(i, inner), place];
+    for (const [inner, place] of corruptions(part, at)) yield [rebuild(i, inner), place];
   }
   const isListOfThings = parts.every(([, part]) => typeof part === 'object' && part !== null);
   if (!Array.isArray(term)) yield [{ ...term, more: 1 }, `${path} with more`];
@@ -206,10 +210,10 @@ test('a message is rejected if any part of it is corrupted, truncated or extende
   let refused = 0;
   for (const { name, term, read } of messages) {
     assert.notEqual(read(term), null, name);
-    for (const [spoiled, path] of spoilt(term)) {
+    for (const [corrupted, path] of corruptions(term)) {
       let came: unknown = null;
       try {
-        came = read(spoiled);
+        came = read(corrupted);
       } catch (error) {
         assert.ok(hasCode(error, 'bad_frame'), String(error));
       }
@@ -235,10 +239,10 @@ function messagesWith(round: number): Message[] {
     inCell({ ...changed, bind: { ...bind, key: { key: 'k', created: high } } }),
     { ...replyMessage({ kind: 'accepted', ...answer, ballot: high }), read: readLate },
     replyMessage({ kind: 'accepted', ...answer, clock: round }),
-    replyMessage({ kind: 'nack', ...answer, promised: high, floor: ZERO }),
-    replyMessage({ kind: 'nack', ...answer, promised: older, floor: high }),
+    replyMessage({ kind: 'nack', ...answer, promised: high, lowWater: ZERO }),
+    replyMessage({ kind: 'nack', ...answer, promised: older, lowWater: high }),
     replyMessage({ kind: 'state', ...answer, ...holding, acceptedAt: high }),
-    replyMessage({ kind: 'state', ...answer, ...holding, floorBefore: high }),
+    replyMessage({ kind: 'state', ...answer, ...holding, lowWaterBefore: high }),
   ];
 }
 
@@ -255,11 +259,11 @@ test('a message of another version is refused, and unrelated messages are not re
     assert.throws(() => read(tuple(1, ...fields)), isBad);
   }
   assert.equal(readRequestTerm('hello'), null);
-  assert.equal(readReplyTerm(requestTerm(pid, { seal: 7, ticket: P }, 3, P, new Uint8Array())), null);
+  assert.equal(readReplyTerm(requestTerm(pid, { recipientId: 7, nonce: P }, 3, P, new Uint8Array())), null);
 });
 
 test('a cell in a reply is validated like a cell in a request', () => {
-  const cell = { ...fresh, guard: { ...guard, lock: 'no key' } };
+  const cell = { ...fresh, fencing: { ...guard, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
     assert.throws(() => readOneReply(term), /a key that is invalid/);

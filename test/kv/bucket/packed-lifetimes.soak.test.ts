@@ -10,7 +10,7 @@ import { Exit, type Pid } from '../../../runtime/index.ts';
 
 const KEYS = Array.from({ length: 2400 }, (_, i) => i);
 const QUARTER = KEYS.length / 4;
-const ONE_SEAT = { nodes: 2, clusterSize: 1, storage: 'disk' } as const;
+const ONE_VOTER = { nodes: 2, clusterSize: 1, storage: 'disk' } as const;
 
 async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptions | undefined): Promise<void> {
   await cluster.node('n1').run(async () => {
@@ -18,16 +18,16 @@ async function putAll(cluster: TestCluster, optionsOf: (key: number) => PutOptio
   });
 }
 
-const MEANWHILE: Readonly<Record<string, (cluster: TestCluster) => Promise<unknown>>> = {
+const INTERRUPTIONS: Readonly<Record<string, (cluster: TestCluster) => Promise<unknown>>> = {
   'no interruption': () => Promise.resolve(),
   'a restart of the acceptor': ({ nodes }) =>
     nodes[0].run((self) => self.exit(self.whereis('PaxosKV.Acceptor') as Pid, Exit.kill)),
   'a restart from the disk': (cluster) => (cluster.crash('n1'), cluster.restart('n1')),
 };
 
-for (const [what, happen] of Object.entries(MEANWHILE)) {
+for (const [what, happen] of Object.entries(INTERRUPTIONS)) {
   test(`packed keys expire with their process, parent key, TTL and node after ${what}`, () =>
-    simulate(ONE_SEAT, async (cluster) => {
+    simulate(ONE_VOTER, async (cluster) => {
       const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
       const pid = await n2.run((self) => self.spawn((own) => own.receive()));
       await n1.run(() => kv.set('root', 0));

@@ -7,7 +7,7 @@ import { pushReply, replyTerm } from '../../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { fieldsOf } from '../../../kv/storage/fields.ts';
 import type { LocalNode } from '../../../runtime/index.ts';
-import { PATIENT, withInside } from '../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster } from '../kit/cluster-inside.ts';
 
 /** Makes the member answer every request of `asker` with `taken`, without voting. */
 function forgeReplies(member: LocalNode, asker: LocalNode, hasNonce: boolean): void {
@@ -17,15 +17,15 @@ function forgeReplies(member: LocalNode, asker: LocalNode, hasNonce: boolean): v
     for (const { ballot } of localBucket(asker.scheduler, 'PaxosKV')?.proposer?.core.running.values() ?? []) {
       const { epoch, round: clock } = ballot;
       const bytes = fieldsOf((writer) => pushReply(writer, { kind: 'taken', from: 0, epoch, ballot, clock }));
-      member.send(batch.from, replyTerm(hasNonce ? batch.ticket : 1, acceptor.core.place, epoch, clock, bytes));
+      member.send(batch.from, replyTerm(hasNonce ? batch.nonce : 1, acceptor.core.memberIndex, epoch, clock, bytes));
     }
   };
 }
 
 for (const hasNonce of [false, true]) {
   test(hasNonce ? 'a vote with the right nonce counts' : 'a vote with a wrong nonce does not count', () =>
-    withInside(async (cluster) => {
-      const nodes = await cluster.startSettledWith(hasNonce ? PATIENT : {}, 1, 2, 3);
+    withCluster(async (cluster) => {
+      const nodes = await cluster.startSettledWith(hasNonce ? LONG_LEASE : {}, 1, 2, 3);
       const [{ node }, ...others] = nodes as [Quorate, ...Quorate[]];
       for (const other of others) await other.node.run(() => PaxosKV.waitForBucket('PaxosKV'));
       for (const other of others) forgeReplies(other.node, node, hasNonce);

@@ -10,8 +10,8 @@ import type { Ballot, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertAnswer } from '../../kit/answers.ts';
-import { eventually, settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/answers.ts';
+import { eventually, settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 
 const MINE = { bucket: 'Mine' };
 const ROLES = ['Acceptor', 'Proposer', 'Learner'] as const;
@@ -55,7 +55,7 @@ async function assertKept(nodes: readonly Quorate[], load: Load, options: { read
   for (const { node } of nodes) {
     const found = await node.run(() => Promise.all([...load.answered.keys()].map((key) => PaxosKV.get(key, options))));
     const values = [...load.answered.values()];
-    for (const [i, result] of found.entries()) assertAnswer(result, { ok: true, value: values[i] });
+    for (const [i, result] of found.entries()) assertResult(result, { ok: true, value: values[i] });
   }
 }
 
@@ -81,13 +81,13 @@ async function votesIn(quorate: Quorate, members: number): Promise<void> {
   );
 }
 
-async function startedThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]> {
+async function startedThree(cluster: InProcessCluster): Promise<[Quorate, Quorate, Quorate]> {
   return (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
 }
 
 for (const role of ROLES) {
   test(`repeated kills under load lose no acknowledged write and cause only expected errors (${role.toLowerCase()})`, async () => {
-    await withInside(async (cluster) => {
+    await withCluster(async (cluster) => {
       const nodes = await startedThree(cluster);
       const load = new Load(nodes);
       for (let kill = 0; kill < KILLS * nodes.length; kill++) {
@@ -107,7 +107,7 @@ for (const role of ROLES) {
 }
 
 test('an acceptor whose step throws under load recovers its table from disk, and nothing is lost', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedThree(cluster);
     const load = new Load(nodes);
     for (const { node } of nodes) {
@@ -116,7 +116,7 @@ test('an acceptor whose step throws under load recovers its table from disk, and
       const { epoch: e, clock } = engine.core;
       const b: Ballot = { epoch: e, round: clock + 1, proposer: 1 };
       const broken = { kind: 'accept', epoch: e, key: 'broken', ballot: b, cell: undefined, next: null };
-      engine.local(broken as unknown as RegisterRequest);
+      engine.handleLocal(broken as unknown as RegisterRequest);
       await eventually(() => {
         const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core;
         return acceptor !== undefined && acceptor !== engine.core && acceptor.active;
@@ -130,7 +130,7 @@ test('an acceptor whose step throws under load recovers its table from disk, and
 });
 
 test('a bucket answers once a quorum of nodes runs it, and a node that starts it later votes too', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b, c] = await startedThree(cluster);
     const first = await start(a);
     await assert.rejects(PaxosKV.waitForBucket('Mine', { timeoutMs: 300 }), { code: 'timeout' });
@@ -151,12 +151,12 @@ test('a bucket answers once a quorum of nodes runs it, and a node that starts it
 });
 
 test('a bucket that restarts on one node under load loses nothing when another node then stops it', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startedThree(cluster);
     const [a, b, c] = nodes;
     const pids = [await start(a), await start(b), await start(c)];
     await eventually(() =>
-      nodes.every(({ node }) => localBucket(node.scheduler, 'Mine')?.proposer?.isWhole() === true),
+      nodes.every(({ node }) => localBucket(node.scheduler, 'Mine')?.proposer?.areAllConnected() === true),
     );
     const load = new Load([a, b], 'Mine');
     await stop(c, pids[2] as Pid);

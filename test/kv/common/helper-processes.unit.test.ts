@@ -5,10 +5,10 @@ import { CLUSTER } from '../../../kv/common/cast.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { atom, tuple } from '../../../runtime/index.ts';
 import { GenServer } from '../../../supervisors/index.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/cluster-inside.ts';
 
 test('a flood of malformed messages logs at most 50 lines, and logging resumes after a minute', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     let laterMs = 0;
     const env = { ...realEnv, now: () => realEnv.now() + laterMs };
     const { node } = await cluster.start(1, { clusterSize: 1, env });

@@ -18,30 +18,30 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Supervisor, type SupervisorInit } from '../../../supervisors/index.ts';
 import { Tally } from '../../fixtures/tally.ts';
-import { allSpoilt } from '../../fuzz/live-store.ts';
+import { allCorruptions } from '../../fuzz/live-store.ts';
 import { membershipTerms } from '../../fuzz/membership-terms.ts';
 import { freePort } from '../../kit/ports.ts';
 import { readRepositoryTexts } from '../../tooling/repository.ts';
-import { eventually, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
 const a = nameAtom;
 /** This exceeds the restart limit of every supervisor. */
 const TIMES = 8;
-const OF_THE_RUNTIME: readonly unknown[] = ['rex', 'net_kernel'];
+const RUNTIME_PROCESSES: readonly unknown[] = ['rex', 'net_kernel'];
 
 /** Returns the store's processes on a node, by registered name or initial call. */
 function storeProcesses({ node }: Quorate): Map<string, ProcessState> {
   const found = new Map<string, ProcessState>();
   for (const process of node.scheduler.processes()) {
     const { registeredName, initialCall } = process.info();
-    if (OF_THE_RUNTIME.includes(registeredName?.name)) continue;
+    if (RUNTIME_PROCESSES.includes(registeredName?.name)) continue;
     found.set(registeredName?.name ?? `${initialCall} ${process.pid.id}`, process);
   }
   return found;
 }
 
-async function startAlone(cluster: InsideCluster): Promise<Quorate> {
+async function startAlone(cluster: InProcessCluster): Promise<Quorate> {
   const quorate = await cluster.start(1, { clusterSize: 1 });
   await quorate.node.run(() => PaxosKV.waitForBucket('PaxosKV'));
   assert.equal((await quorate.node.run(() => PaxosKV.put('kept', 1))).ok, true);
@@ -49,7 +49,7 @@ async function startAlone(cluster: InsideCluster): Promise<Quorate> {
 }
 
 /** Returns messages that no correct process sends. */
-function wrongTerms(self: Self, to: ProcessState): unknown[] {
+function malformedTerms(self: Self, to: ProcessState): unknown[] {
   const from = tuple(self.pid, self.makeRef());
   const requests = [
     null,
@@ -86,7 +86,7 @@ function wrongTerms(self: Self, to: ProcessState): unknown[] {
   ];
 }
 
-async function assertWhole(
+async function assertHealthy(
   t: TestContext,
   quorate: Quorate,
   stranger: LocalNode,
@@ -104,16 +104,16 @@ async function assertWhole(
 }
 
 test('malformed messages from another node crash no registered process of the store', async (t) => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const quorate = await startAlone(cluster);
     const stranger = await cluster.stranger('stranger@127.0.0.1');
     try {
       const all = new Map([...storeProcesses(quorate)].filter(([, process]) => process.named));
       for (let i = 0; i < TIMES; i++) {
         for (const target of all.values())
-          await stranger.run((self) => wrongTerms(self, target).forEach((term) => self.send(target.pid, term)));
+          await stranger.run((self) => malformedTerms(self, target).forEach((term) => self.send(target.pid, term)));
       }
-      await assertWhole(t, quorate, stranger, all);
+      await assertHealthy(t, quorate, stranger, all);
       await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor refused')));
       assert.ok(
         cluster.log.filter((line) => line.includes('PaxosKV.Acceptor refused')).length < 6,
@@ -126,7 +126,7 @@ test('malformed messages from another node crash no registered process of the st
 });
 
 test('a corrupted field in a membership or transfer message neither crashes a process nor fails the disk', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await startAlone(cluster);
     const peer = await cluster.stranger('peer@127.0.0.1');
     t.after(() => peer.stop());
@@ -136,7 +136,7 @@ test('a corrupted field in a membership or transfer message neither crashes a pr
     await peer.run(async (self) => {
       for (const term of membershipTerms(self.pid, config)) {
         // JSON cannot represent a bigint, so this field must not reach the hard state.
-        for (const one of [...allSpoilt(term, [['more', 10n ** 30n]]), term]) self.send(service, one);
+        for (const one of [...allCorruptions(term, [['more', 10n ** 30n]]), term]) self.send(service, one);
         await GenServer.call(service, { kind: 'status' }, { self, timeoutMs: 30_000 });
       }
     });
@@ -193,7 +193,7 @@ test('known tags with malformed fields crash no process of a store that uses a d
 });
 
 test('local calls and casts of an unknown shape are refused, and the calls get an error reply', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const quorate = await startAlone(cluster);
     const names = [...storeProcesses(quorate)].filter(([, { server }]) => server?.kind === 'server');
     assert.ok(names.length >= 9);
@@ -212,7 +212,7 @@ test('local calls and casts of an unknown shape are refused, and the calls get a
 });
 
 test('the processes of the store send asynchronously, so a peer that does not read cannot block them', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const all = [...storeProcesses(await startAlone(cluster))];
     assert.deepEqual(
       all.filter(([name, { asyncDist }]) => !asyncDist && !name.startsWith('keep ')).map(([name]) => name),
@@ -221,7 +221,7 @@ test('the processes of the store send asynchronously, so a peer that does not re
   }));
 
 test('an invalid cluster size from a peer is refused by the receiving node', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await startAlone(cluster);
     const peer = await cluster.stranger('peer@127.0.0.1');
     t.after(() => peer.stop());
@@ -239,7 +239,7 @@ class Forwarding extends Supervisor<SupervisorInit> {
 
 for (const supervisor of [Supervisor, Forwarding as typeof Supervisor])
   test(`a peer cannot choose the children of a singleton of class ${supervisor.name}`, (t) =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const { node } = await startAlone(cluster);
       const peer = await cluster.stranger('peer@127.0.0.1');
       t.after(() => peer.stop());

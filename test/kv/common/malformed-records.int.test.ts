@@ -13,20 +13,20 @@ import { CLUSTER } from '../../../kv/common/cast.ts';
 import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../../runtime/index.ts';
 import { GenServer, Next, type From, type InitResult } from '../../../supervisors/index.ts';
 import { replyTo } from '../../../supervisors/server/call.ts';
-import { heapKept } from '../../kit/heap.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { retainedHeap } from '../../kit/heap.ts';
+import { eventually, withCluster } from '../kit/cluster-inside.ts';
 
 const ALONE = { clusterSize: 1 };
 const OWN = { bucket: LOCK_BUCKET };
 
-class Still extends GenServer<null> {
+class Idle extends GenServer<null> {
   override init(): InitResult<null> {
     return Next.ok(null);
   }
 }
 
 test('a lock and an election treat a malformed queue as empty', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     await quorate.node.run(async () => {
@@ -40,24 +40,24 @@ test('a lock and an election treat a malformed queue as empty', () =>
   }));
 
 test('a member rediscovers a non-voting node after its cluster process restarts', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const member = await cluster.start(1, ALONE);
     await member.ready();
     const client = await cluster.start(2, { clusterSize: 1, peers: [member.node.name] });
-    const hasClient = async (): Promise<boolean> =>
+    const seesNonVoter = async (): Promise<boolean> =>
       (await member.node.run(() => Cluster.status()).catch(() => null))?.nonVoters.includes(client.node.name) === true;
     await client.ready();
-    await eventually(hasClient);
+    await eventually(seesNonVoter);
     await member.node.run(async (self) => {
       const ref = self.monitor(CLUSTER);
       self.exit(self.whereis(CLUSTER) as Pid, Exit.kill);
       await self.receive(isDown(ref));
     });
-    await eventually(hasClient);
+    await eventually(seesNonVoter);
   }));
 
 test('the error for a malformed Versions index names the index key', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     await quorate.node.run(async () => {
@@ -68,7 +68,7 @@ test('the error for a malformed Versions index names the index key', () =>
   }));
 
 test('a reply that locates a singleton at a name instead of a pid is ignored', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     const peer = await cluster.stranger('peer@127.0.0.1');
@@ -93,14 +93,14 @@ test('a reply that locates a singleton at a name instead of a pid is ignored', (
     await peer.connect(quorate.node.name);
     await eventually(() => quorate.node.nodes().includes(peer.name));
     await assert.rejects(
-      quorate.node.run(() => Paxtor.whereis(Paxtor.name('one', Still, { timeoutMs: 300 }))),
+      quorate.node.run(() => Paxtor.whereis(Paxtor.name('one', Idle, { timeoutMs: 300 }))),
       { code: 'timeout' },
     );
     assert.ok(asked > 0);
   }));
 
 test('a stopped schedule can be garbage collected', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     await quorate.ready();
     const signal = await quorate.node.run(async () => {
@@ -114,5 +114,5 @@ test('a stopped schedule can be garbage collected', (t) =>
       await stopped;
       return ref;
     });
-    await eventually(() => heapKept() > 0 && signal.deref() === undefined);
+    await eventually(() => retainedHeap() > 0 && signal.deref() === undefined);
   }));

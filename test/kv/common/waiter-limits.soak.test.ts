@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { OBSERVER } from '../../../kv/node/dashboard/reporter.ts';
+import { REPORTER } from '../../../kv/node/dashboard/reporter.ts';
 import { CLUSTER } from '../../../kv/common/cast.ts';
 import { REFUSED } from '../../../kv/common/store-server.ts';
 import type { Self } from '../../../runtime/index.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer } from '../../../supervisors/index.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 
 const withPeer = (fn: (self: Self, quorate: Quorate) => Promise<void>): Promise<void> =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     await quorate.ready();
     const peer = await cluster.stranger('peer@inside');
@@ -47,7 +47,7 @@ test('a peer can have at most 1,000 pending requests, and the limit does not app
 
 test('the number of concurrent dashboard queries that scan all processes is limited', () =>
   withPeer(async (self, { node }) => {
-    const server = tuple(OBSERVER, node.scheduler.nodeName);
+    const server = tuple(REPORTER, node.scheduler.nodeName);
     const questions = Array.from({ length: 100 }, (_, i) => ({ kind: 'process', id: `0.${i}` }));
     const asked = [...questions, { kind: 'trees' }].map((question) =>
       GenServer.sendRequest(server, question, { self }),

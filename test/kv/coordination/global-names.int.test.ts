@@ -14,7 +14,7 @@ import { GenServer, Next, Registry, startable, Supervisor } from '../../../super
 import type { Call, CallResult, CastResult, From, InitResult } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { PlacedCounter } from '../../supervisors/placed-counter.ts';
-import { eventually, InsideCluster } from '../kit/cluster-inside.ts';
+import { eventually, InProcessCluster } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { times } from '../../kit/soak.ts';
@@ -42,7 +42,7 @@ function newName(): { readonly global: unknown } {
 }
 
 /** Waits until every node finds the name free. */
-async function free(name: { readonly global: unknown }): Promise<void> {
+async function untilFree(name: { readonly global: unknown }): Promise<void> {
   for (const n of [1, 2, 3]) await eventually(async () => (await on(n, () => GenServer.whereis(name))) === undefined);
 }
 
@@ -56,7 +56,7 @@ test('a server started under a global name on one node is called from another, a
     (error) => hasCode(error, 'already_started') && pid.equals((error as unknown as { pid: Pid }).pid),
   );
   await on(3, () => GenServer.stop(name));
-  await free(name);
+  await untilFree(name);
   assert.equal(await on(2, async () => Counter.call(await Counter.start(7, { name }), 'get')), 7);
 });
 
@@ -76,7 +76,7 @@ test('a holder that is killed frees the name for every node', async () => {
   const name = newName();
   const pid = await on(1, () => Counter.start(5, { name }));
   await on(2, async (self) => self.exit(pid, Exit.kill));
-  await free(name);
+  await untilFree(name);
   await assert.rejects(
     on(3, () => Counter.call(name, 'get')),
     { code: 'noproc' },
@@ -114,8 +114,8 @@ test('casts and calls of one process arrive in order, and sendRequest works', as
     assert.equal(await Counter.call(name, 'get'), 20);
     const request = Counter.sendRequest(name, 'get');
     assert.deepEqual(await GenServer.receiveResponse(request), { kind: 'reply', reply: 20 });
-    const nobody = Counter.sendRequest(newName(), 'get');
-    const response = await GenServer.receiveResponse(nobody, { timeoutMs: 5000 });
+    const unregistered = Counter.sendRequest(newName(), 'get');
+    const response = await GenServer.receiveResponse(unregistered, { timeoutMs: 5000 });
     assert.equal(response?.kind === 'failed' && response.reason, Exit.noproc);
     assert.equal(self.processInfo().messageQueueLen, 0);
   });
@@ -142,7 +142,7 @@ test('a process can register the name as soon as it sees the holder or its node 
 });
 
 test('without a quorum, starts and lookups reject and casts are dropped', async () => {
-  const alone = new InsideCluster();
+  const alone = new InProcessCluster();
   const node = await alone.start(1, { clusterSize: 3 });
   try {
     await node.node.run(async () => {

@@ -1,7 +1,7 @@
 /** Leader election has one leader at a time, and observers see every change. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listLocks, takeAway } from '../../../kv/coordination/locks/query.ts';
+import { listLocks, forceRelease } from '../../../kv/coordination/locks/query.ts';
 import { leader, type LeaderInfo, type Leadership } from '../../../kv/index.ts';
 import { simulate, type TestNode } from '../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../runtime/index.ts';
@@ -107,7 +107,7 @@ test('the next candidate leads when the node of the leader crashes', () =>
 test('a leader that has lost its leadership sees its signal abort, and cannot proclaim', () =>
   simulate({}, async ({ nodes: [n1, n2] }) => {
     const leadership = await lead(n1, 'first');
-    await n2.run(() => takeAway('leader', 'job', 200, () => undefined));
+    await n2.run(() => forceRelease('leader', 'job', 200, () => undefined));
     assert.equal(leadership.hold.signal.aborted, true);
     await n1.run(() => assert.rejects(leadership.proclaim('too late'), { code: 'lock_lost' }));
     await n1.run(leadership.resign);
@@ -118,7 +118,7 @@ test('an observer keeps running while an operator takes the leadership away', ()
     const [n1, n2, n3] = cluster.nodes;
     await lead(n1, 'first');
     const events = await observeOn(n3);
-    const taken = n2.run(() => takeAway('leader', 'job', 1000, () => undefined));
+    const taken = n2.run(() => forceRelease('leader', 'job', 1000, () => undefined));
     await cluster.advance(500);
     assert.equal(await currentOn(n3), null);
     await taken;

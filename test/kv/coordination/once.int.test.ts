@@ -67,14 +67,14 @@ test('waiting callers reject with stopped when their node stops', () =>
 test('work under a lock can still call once while its node stops', () =>
   simulate({ nodes: 3, seeds: 5 }, async (cluster) => {
     const outcomes: string[] = [];
-    const work = async (who: number): Promise<string> => {
-      for (let i = 0; i < 20; i++) await once([who, i], () => i);
+    const work = async (id: number): Promise<string> => {
+      for (let i = 0; i < 20; i++) await once([id, i], () => i);
       return 'done';
     };
-    const begin = async (who: number): Promise<unknown> =>
-      outcomes.push(await withLock(who, () => work(who)).catch(codeOf));
+    const begin = async (id: number): Promise<unknown> =>
+      outcomes.push(await withLock(id, () => work(id)).catch(codeOf));
     await cluster.node('n1').run(() => work(0));
-    await cluster.node('n1').run(() => [1, 2, 3].forEach((who) => void begin(who)));
+    await cluster.node('n1').run(() => [1, 2, 3].forEach((id) => void begin(id)));
     await cluster.advance(50);
     assert.deepEqual(outcomes, []);
     await cluster.stop(cluster.node('n1'));

@@ -38,7 +38,7 @@ export async function workUnderLock(
 }
 
 /** Traps exits and never receives them. */
-async function stayDeaf(self: Self): Promise<void> {
+async function ignoreExits(self: Self): Promise<void> {
   self.trapExit(true);
   await self.receive(() => false);
 }
@@ -63,7 +63,7 @@ export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.rec
 export class DeafTree extends Supervisor {
   static readonly module: string = import.meta.url;
   override init(): { children: ChildSpec[] } {
-    return { children: [{ id: 'deaf', start: (self) => self.spawnLink(stayDeaf, { name: 'deaf' }) }] };
+    return { children: [{ id: 'deaf', start: (self) => self.spawnLink(ignoreExits, { name: 'deaf' }) }] };
   }
 }
 

@@ -12,6 +12,6 @@ export const CHOSEN: Entry = {
   cell,
   chosen: true,
   acceptedEpoch: 1,
-  floorBefore: ZERO,
+  lowWaterBefore: ZERO,
   seen: null,
 };

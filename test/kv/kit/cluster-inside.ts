@@ -14,7 +14,7 @@ import { until } from '../../kit/wait.ts';
 export { until as eventually };
 
 /** Options for tests of graceful shutdown in real time. The long lease keeps a busy machine from expiring it. */
-export const PATIENT: Pick<QuorateOptions, 'leaseMs'> = { leaseMs: 6000 };
+export const LONG_LEASE: Pick<QuorateOptions, 'leaseMs'> = { leaseMs: 6000 };
 
 /** Wraps the transport of one node so that a test can disconnect the node from the network. */
 class Plug {
@@ -51,7 +51,7 @@ class Plug {
   }
 }
 
-export class InsideCluster {
+export class InProcessCluster {
   readonly #network: MemoryNetwork = new MemoryNetwork({ env: realEnv });
   readonly #plugs: Map<string, Plug> = new Map();
   /** The simulated directories by path. They outlive the nodes, as real disks do. */
@@ -75,7 +75,7 @@ export class InsideCluster {
       },
       ...options,
       env: {
-        folder: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), place: path }),
+        directory: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), path: path }),
         ...(options.env ?? realEnv),
       },
     });
@@ -112,7 +112,7 @@ export class InsideCluster {
   /** Stops a node as SIGKILL would: it notifies no other node and releases nothing. */
   async crash(quorate: Quorate): Promise<void> {
     const directory = `/${quorate.node.name.split('@')[0]}`;
-    for (const path of [directory, `${directory}/buckets`]) this.disk(path).endLife();
+    for (const path of [directory, `${directory}/buckets`]) this.disk(path).endIncarnation();
     quorate.node.scheduler.stop(Exit.kill);
     await quorate.node.stop();
   }
@@ -153,8 +153,8 @@ export class InsideCluster {
   }
 }
 
-export async function withInside(fn: (cluster: InsideCluster) => Promise<void>): Promise<void> {
-  const cluster = new InsideCluster();
+export async function withCluster(fn: (cluster: InProcessCluster) => Promise<void>): Promise<void> {
+  const cluster = new InProcessCluster();
   try {
     await fn(cluster);
   } finally {

@@ -103,14 +103,14 @@ export class NodeProgram<Op extends string = Command['op']> {
 }
 
 export class ClusterProgram {
-  readonly folder: string;
+  readonly directory: string;
   readonly #port: number;
   readonly #options: object;
   readonly #file: ProgramFile;
   readonly #nodes: Map<number, NodeProgram> = new Map();
 
-  private constructor(folder: string, port: number, options: object, file: ProgramFile) {
-    this.folder = folder;
+  private constructor(directory: string, port: number, options: object, file: ProgramFile) {
+    this.directory = directory;
     this.#file = file;
     this.#port = port;
     this.#options = options;
@@ -134,7 +134,7 @@ export class ClusterProgram {
       name: this.name(number),
       cookie: 'cluster-test',
       epmd: { port: this.#port },
-      dataDir: join(this.folder, String(number)),
+      dataDir: join(this.directory, String(number)),
       ...this.#options,
       ...options,
     };
@@ -146,6 +146,6 @@ export class ClusterProgram {
 
   async end(): Promise<void> {
     for (const program of this.#nodes.values()) await program.kill();
-    await rm(this.folder, { recursive: true, force: true });
+    await rm(this.directory, { recursive: true, force: true });
   }
 }

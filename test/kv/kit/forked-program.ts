@@ -7,7 +7,7 @@ const [epmd, health] = [
   { port: Number(process.env['HEALTH']), host: '127.0.0.1' },
 ];
 const name = `w${cluster.worker?.id}@127.0.0.1`;
-const told = await startQuorate({
+const report = await startQuorate({
   name,
   cookie: 'secret',
   clusterSize: 1,
@@ -20,4 +20,4 @@ const told = await startQuorate({
   async (quorate) => new URL((await quorate.observe()).url).port,
   (error: unknown) => (error as { code: string }).code,
 );
-process.send?.(told);
+process.send?.(report);

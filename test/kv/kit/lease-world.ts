@@ -14,7 +14,7 @@ import {
   type WithLockOptions,
 } from '../../../kv/index.ts';
 import { settle } from '../../../kv/tools/testing/clockwork.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { Exit, type Self } from '../../../runtime/index.ts';
 import { LogRecorder } from '../../kit/log.ts';
@@ -58,7 +58,7 @@ export class LeaseWorld extends SimulatedWorld {
     return this.sites[node - 1] ?? assert.fail(`there is no node ${node}`);
   }
 
-  life(node: number): Life {
+  life(node: number): Incarnation {
     return this.site(node).life ?? assert.fail(`node ${node} is down`);
   }
 

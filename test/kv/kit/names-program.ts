@@ -58,7 +58,7 @@ async function addToMany(count: number): Promise<void> {
   await Promise.all(Array.from({ length: CALLERS }, () => quorate.node.run(callRest)));
 }
 
-async function carryOut({ op, args }: NamesCommand): Promise<unknown> {
+async function execute({ op, args }: NamesCommand): Promise<unknown> {
   switch (op) {
     case 'ready':
       return void (await quorate.ready());
@@ -92,7 +92,7 @@ async function carryOut({ op, args }: NamesCommand): Promise<unknown> {
 
 process.on('message', (command: NamesCommand) => {
   const answer = (rest: object): unknown => process.send?.({ id: command.id, ...rest } satisfies Answer);
-  carryOut(command).then(
+  execute(command).then(
     (value) => answer({ value }),
     (error: unknown) => answer({ error: { code: (error as { code?: unknown }).code, message: String(error) } }),
   );

@@ -66,7 +66,7 @@ const { routes, ...options } = JSON.parse(process.argv[2] ?? '{}') as ProgramOpt
 const resolve = (name: string) => ({ host: '127.0.0.1', port: routes?.[name] ?? 0 });
 const bound: Map<string, Pid> = new Map();
 
-async function carryOut(quorate: Quorate, { op, args }: Command): Promise<unknown> {
+async function execute(quorate: Quorate, { op, args }: Command): Promise<unknown> {
   const [key, value] = args;
   switch (op) {
     case 'put':
@@ -214,7 +214,7 @@ function describe(error: unknown): { readonly code: unknown; readonly message: s
 try {
   const quorate = await startQuorate(routes === undefined ? options : { ...options, resolve });
   process.on('message', (command: Command) => {
-    carryOut(quorate, command).then(
+    execute(quorate, command).then(
       (value) => process.send?.({ id: command.id, value } satisfies Answer),
       (error: unknown) => process.send?.({ id: command.id, error: describe(error) } satisfies Answer),
     );

@@ -3,9 +3,9 @@ import { after, before } from 'node:test';
 import { unregisterLocalBucket, registerLocalBucket, localBucket } from '../../../kv/bucket/context.ts';
 import type { Quorate, QuorateOptions } from '../../../kv/index.ts';
 import type { Self } from '../../../runtime/index.ts';
-import { InsideCluster } from './cluster-inside.ts';
+import { InProcessCluster } from './cluster-inside.ts';
 
-export class ThreeNodes extends InsideCluster {
+export class ThreeNodes extends InProcessCluster {
   readonly nodes: [Quorate, Quorate, Quorate] = [] as unknown as [Quorate, Quorate, Quorate];
   #keys = 0;
 
@@ -23,7 +23,7 @@ export class ThreeNodes extends InsideCluster {
    * Runs `fn`. With `elsewhere`, the local buckets are hidden meanwhile, so operations use messages as they do on a
    * thread that does not run the bucket.
    */
-  readonly going = async <T>(way: 'here' | 'elsewhere', fn: () => Promise<T>): Promise<T> => {
+  readonly withPath = async <T>(way: 'here' | 'elsewhere', fn: () => Promise<T>): Promise<T> => {
     if (way === 'here') return fn();
     const hidden = this.nodes.flatMap(({ node: { scheduler } }) => {
       const bucket = localBucket(scheduler, 'PaxosKV');

@@ -3,11 +3,11 @@ import * as api from '@opentelemetry/api';
 import { NodeTracerProvider, SimpleSpanProcessor, type SpanExporter } from '@opentelemetry/sdk-trace-node';
 import { writeSync } from 'node:fs';
 import { traceCalls } from '../../../kv/tools/otel/index.ts';
-import { seen } from '../../kit/spans.ts';
+import { summarizeSpan } from '../../kit/spans.ts';
 
 const exporter: SpanExporter = {
   export(spans, done) {
-    for (const span of spans) writeSync(1, `span ${JSON.stringify(seen(span))}\n`);
+    for (const span of spans) writeSync(1, `span ${JSON.stringify(summarizeSpan(span))}\n`);
     done({ code: 0 });
   },
   shutdown: () => Promise.resolve(),

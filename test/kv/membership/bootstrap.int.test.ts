@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QuorateOptions } from '../../../kv/index.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -18,7 +18,7 @@ import {
 import { paxosKvOf } from '../kit/bound.ts';
 
 test('two of three initial members bootstrap a cluster, and the third takes the vacant vote', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const c = await cluster.start(3);
     await untilCondition(c, { code: 'bootstrap_waiting', nodes: namesOf(1, 2), needed: 2 });
     await assertNoQuorum(c);
@@ -32,7 +32,7 @@ test('two of three initial members bootstrap a cluster, and the third takes the 
   }));
 
 test('a healthy start logs at most three lines per node, all at the level info', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await startThree(cluster);
     await until(() => cluster.logged.all('quorum_reached').length === 3);
     for (const number of [1, 2, 3])
@@ -41,14 +41,14 @@ test('a healthy start logs at most three lines per node, all at the level info',
   }));
 
 test('a cluster of one needs no other node, whatever number its name ends in', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const node = await cluster.start(7, { clusterSize: 1 });
     assert.deepEqual(await node.ready(), { role: 'voter' });
     await putKeys(node);
   }));
 
 test('a single initial member bootstraps with the nodes that join it, and a surplus node serves without a vote', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { peers: namesOf(2) };
     await startThree(cluster, options);
     const surplus = await cluster.start(7, options);
@@ -64,7 +64,7 @@ const MISMATCHES: Partial<QuorateOptions>[] = [
 
 for (const options of MISMATCHES) {
   test(`initial members refuse each other if one of them has ${JSON.stringify(options)}`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const [a, b] = [await cluster.start(1), await cluster.start(2, options)];
       await untilCondition(a, { code: 'bootstrap_mismatch', peer: nameOf(2) });
       await untilCondition(b, { code: 'bootstrap_mismatch', initialMembers: namesOf(1, 2, 3), clusterSize: 3 });
@@ -74,7 +74,7 @@ for (const options of MISMATCHES) {
 }
 
 test("nodes with bootstrap: 'join' do not bootstrap, even if they are a majority of the initial members", () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     for (const number of [1, 2])
       await untilCondition(await cluster.start(number, { bootstrap: 'join' }), { code: 'cluster_not_found' });
     const c = await cluster.start(3);
@@ -83,7 +83,7 @@ test("nodes with bootstrap: 'join' do not bootstrap, even if they are a majority
   }));
 
 test('a node that joins needs to know only one member, and not the cluster size', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await untilVoters(await cluster.startSettledWith({ clusterSize: 2 }, 1, 2), 1, 2);
     const web = await startReady(cluster, 9, { name: 'web1@127.0.0.1', peers: namesOf(2) });
     assert.deepEqual([web.status?.clusterSize, web.status?.warnings], [2, []]);
@@ -91,7 +91,7 @@ test('a node that joins needs to know only one member, and not the cluster size'
   }));
 
 test('a node of another cluster is refused', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await (await startReady(cluster, 3, { clusterSize: 1 })).stop();
     const [a] = await Promise.all([startReady(cluster, 1), startReady(cluster, 2)]);
     await putKeys(a);

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, type BucketOptions, type Quorate } from '../../../kv/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './live.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
@@ -28,7 +28,7 @@ async function stopBucket(nodes: readonly Quorate[]): Promise<void> {
 }
 
 async function assertValue({ node }: Quorate, value: string): Promise<void> {
-  assertAnswer(await paxosKvOf({ node }).get('key', { bucket, default: 'none' }), { ok: true, value });
+  assertResult(await paxosKvOf({ node }).get('key', { bucket, default: 'none' }), { ok: true, value });
 }
 
 const KINDS = [
@@ -40,7 +40,7 @@ const KINDS = [
 
 for (const { storage, options, isEphemeral } of KINDS) {
   test(`a bucket ${isEphemeral ? 'loses' : 'keeps'} its keys when it has stopped on all nodes: ${storage}, ${JSON.stringify(options)}`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const nodes = await startThree(cluster, { storage });
       const [a, b, c] = nodes;
       await startBucket(nodes, options);
@@ -55,7 +55,7 @@ for (const { storage, options, isEphemeral } of KINDS) {
     }));
 }
 
-async function assertOutlivesMemoryNode(cluster: InsideCluster, voters: [Quorate, ...Quorate[]]): Promise<void> {
+async function assertOutlivesMemoryNode(cluster: InProcessCluster, voters: [Quorate, ...Quorate[]]): Promise<void> {
   await startBucket(voters);
   await paxosKvOf(voters[0]).put('key', 'old', { bucket });
   await stopBucket(voters);
@@ -67,10 +67,10 @@ async function assertOutlivesMemoryNode(cluster: InsideCluster, voters: [Quorate
 }
 
 test('a memory node that starts a stopped bucket of a disk cluster does not delete its keys', () =>
-  withInside(async (cluster) => assertOutlivesMemoryNode(cluster, await startThree(cluster))));
+  withCluster(async (cluster) => assertOutlivesMemoryNode(cluster, await startThree(cluster))));
 
 test('a memory node does not delete a stopped bucket after all voters have switched from memory to disk', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const voters = await startThree(cluster, { storage: 'memory' });
     for (const [i, voter] of voters.entries()) {
       await voter.stop();
@@ -80,7 +80,7 @@ test('a memory node does not delete a stopped bucket after all voters have switc
   }));
 
 test('after a restart of all nodes, an ephemeral bucket waits for the last member and then starts empty', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { buckets: [{ bucket, ephemeral: true }] };
     const old = await startThree(cluster, options);
     await paxosKvOf(old[0]).put('key', 'old', { bucket, noQuorum: 'retry' });
@@ -93,7 +93,7 @@ test('after a restart of all nodes, an ephemeral bucket waits for the last membe
   }));
 
 test('Bucket.destroy works while a member is down, and that member does not bring the keys back', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     const destroy = (): Promise<void> => a.node.run(() => Bucket.destroy(bucket));
     await startBucket([a, b, c]);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -24,7 +24,7 @@ function forceReset({ node, status }: Quorate, members: number[], cluster = stat
 }
 
 test('after a force reset the only survivor continues with its keys, and the cluster can grow again', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await Promise.all([b, c].map((node) => cluster.crash(node)));
     await assertNoQuorum(a);
@@ -40,7 +40,7 @@ test('after a force reset the only survivor continues with its keys, and the clu
   }));
 
 test('a force reset combines the keys of the survivors, and leaves a vacant vote for a former member', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { clusterSize: 5, replaceAfterMs: Infinity };
     const nodes = await cluster.startSettledWith(options, 1, 2, 3, 4, 5);
     const [a, b, ...lost] = nodes as [Quorate, Quorate, ...Quorate[]];
@@ -58,7 +58,7 @@ test('a force reset combines the keys of the survivors, and leaves a vacant vote
   }));
 
 test('of two force resets on different sides of a partition, one wins', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await cluster.crash(c);
     cluster.pull(nameOf(2));
@@ -72,7 +72,7 @@ test('of two force resets on different sides of a partition, one wins', () =>
   }));
 
 test('a force reset is refused for another cluster, for an absent node, and if it would discard all keys', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity });
     const epoch = epochOf(a);
     await startReady(cluster, 4);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import {
   assertKeys,
   epochOf,
@@ -19,7 +19,7 @@ import {
 } from './live.ts';
 
 test('a member that shuts down hands its vote to a non-voting node, so the next member may fail at once', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity });
     const d = await startReady(cluster, 4);
     await c.stop();
@@ -29,7 +29,7 @@ test('a member that shuts down hands its vote to a non-voting node, so the next 
   }));
 
 test('a member that shuts down without a successor keeps its vote, and its restart changes no configuration', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: 0 });
     const epoch = epochOf(a);
     await c.stop();
@@ -42,7 +42,7 @@ test('a member that shuts down without a successor keeps its vote, and its resta
 
 for (const storage of ['disk', 'memory'] as const) {
   test(`members that all shut down at once hand over to new nodes: ${storage}`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const old = await startThree(cluster, { storage });
       const fresh = await cluster.startSettledWith({ storage }, 4, 5, 6);
       await until(() => [...old, ...fresh].every(({ status }) => status?.nonVoters.length === 3));
@@ -54,7 +54,7 @@ for (const storage of ['disk', 'memory'] as const) {
 }
 
 test('a missing member is replaced after replaceAfterMs, and returns as a non-voting node', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { replaceAfterMs: 1000 };
     const [a, b, c] = await startThree(cluster, options);
     const d = await startReady(cluster, 4, options);
@@ -69,7 +69,7 @@ test('a missing member is replaced after replaceAfterMs, and returns as a non-vo
   }));
 
 test('replaceMember moves a vote from a running member, back to it, and from a member that is gone', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity });
     const d = await startReady(cluster, 4, { replaceAfterMs: Infinity });
     await replaceMember(c, 3, 4);
@@ -85,7 +85,7 @@ test('replaceMember moves a vote from a running member, back to it, and from a m
   }));
 
 test('replaceMember refuses impossible requests, and waits for a node that is not running', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b] = await startThree(cluster);
     await assert.rejects(replaceMember(a, 2, 3), errorWith('member_already', {}));
     await assert.rejects(replaceMember(a, 8, 9), errorWith('no_member', {}));
@@ -99,7 +99,7 @@ test('replaceMember refuses impossible requests, and waits for a node that is no
   }));
 
 test('a member that lost its vote during a partition does not answer a request from its outdated view', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await startReady(cluster, 4);
     cluster.pull(nameOf(3));
@@ -113,7 +113,7 @@ test('a member that lost its vote during a partition does not answer a request f
   }));
 
 test('the hard state stays bounded over 30 replacements with new node names', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, , c] = await startThree(cluster);
     const sizes: number[] = [];
     for (let [leaving, number, next] = [c, 3, 100]; next < 130; next++) {

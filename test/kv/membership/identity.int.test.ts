@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { TransferServer } from '../../../kv/membership/transfer-server.ts';
 import { realEnv } from '../../../runtime/env.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -21,7 +21,7 @@ import {
 } from './live.ts';
 
 test('a directory that is reopened under another node name keeps its vote, without a state transfer', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await b.stop();
     await putKeys(a, ['only on n1 and n3']);
@@ -36,7 +36,7 @@ test('a directory that is reopened under another node name keeps its vote, witho
   }));
 
 test('a node with an empty directory replaces the member that had its name', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, , c] = await startThree(cluster, { replaceAfterMs: Infinity });
     await cluster.crash(c);
     cluster.loseDirectory(3);
@@ -50,10 +50,10 @@ test('a cloned directory is refused, even after the original has stopped', async
   const root = await mkdtemp(join(tmpdir(), 'quorate-clone-'));
   t.after(() => rm(root, { recursive: true, force: true }));
   // Without `directory`, the node uses real files.
-  const env = { ...realEnv, folder: undefined as never };
+  const env = { ...realEnv, directory: undefined as never };
   const original = { env, dataDir: join(root, 'original') };
   const copy = { env, dataDir: join(root, 'copy') };
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await Promise.all([startReady(cluster, 1), startReady(cluster, 2)]);
     await (await startReady(cluster, 3, original)).stop();
     await cp(original.dataDir, copy.dataDir, { recursive: true });

@@ -1,10 +1,10 @@
-/** Requests and assertions for the nodes of an `InsideCluster`. */
+/** Requests and assertions for the nodes of an `InProcessCluster`. */
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { Cluster, type Condition, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 import { until } from '../../kit/wait.ts';
-import { settled, type InsideCluster } from '../kit/cluster-inside.ts';
+import { settled, type InProcessCluster } from '../kit/cluster-inside.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => `key ${i}`);
@@ -17,7 +17,7 @@ export const epochOf = ({ status }: Quorate): number | undefined => status?.conf
 
 /** Starts n1, n2 and n3, waits until all of them vote, and puts the keys that `assertKeys` expects. */
 export async function startThree(
-  cluster: InsideCluster,
+  cluster: InProcessCluster,
   options: Partial<QuorateOptions> = {},
 ): Promise<[Quorate, Quorate, Quorate]> {
   const [a, b, c] = (await cluster.startSettledWith(options, 1, 2, 3)) as [Quorate, Quorate, Quorate];
@@ -27,7 +27,7 @@ export async function startThree(
 }
 
 export async function startReady(
-  cluster: InsideCluster,
+  cluster: InProcessCluster,
   number: number,
   options: Partial<QuorateOptions> = {},
 ): Promise<Quorate> {
@@ -64,18 +64,18 @@ export function replaceMember({ node }: Quorate, leaving: number, joining: numbe
 }
 
 export async function putKeys({ node }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
-  for (const key of keys) assertAnswer(await paxosKvOf({ node }).put(key, key), { ok: true, value: key });
+  for (const key of keys) assertResult(await paxosKvOf({ node }).put(key, key), { ok: true, value: key });
 }
 
 export async function assertKeys({ node }: Quorate, keys: readonly string[] = KEYS): Promise<void> {
-  for (const key of keys) assertAnswer(await paxosKvOf({ node }).get(key), { ok: true, value: key });
+  for (const key of keys) assertResult(await paxosKvOf({ node }).get(key), { ok: true, value: key });
 }
 
 export async function assertEmpty({ node }: Quorate, bucket = 'PaxosKV'): Promise<void> {
   assert.deepEqual(await paxosKvOf({ node }).keys({ bucket }), []);
-  assertAnswer(await paxosKvOf({ node }).put(KEYS[0], 'new', { bucket }), { ok: true, value: 'new' });
+  assertResult(await paxosKvOf({ node }).put(KEYS[0], 'new', { bucket }), { ok: true, value: 'new' });
 }
 
 export async function assertNoQuorum({ node }: Quorate): Promise<void> {
-  assertAnswer(await paxosKvOf({ node }).get(KEYS[0], { timeoutMs: 500 }), { ok: false, error: 'no_quorum' });
+  assertResult(await paxosKvOf({ node }).get(KEYS[0], { timeoutMs: 500 }), { ok: false, error: 'no_quorum' });
 }

@@ -139,7 +139,7 @@ test('a voter that restarts empty does not bootstrap while its lookup finds only
   const pods = new Pods(t, 3);
   await pods.bootstrap();
   pods.kill(3);
-  pods.world.site(3).folders.clear();
+  pods.world.site(3).directories.clear();
   pods.answerFor = (node) => (node === 3 ? [3] : [1, 2]);
   pods.start(3, 13);
   await pods.world.advance(6000);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import {
   assertEmpty,
   assertKeys,
@@ -20,7 +20,7 @@ import {
 const MEMORY = { storage: 'memory' } as const;
 
 test('a memory node never gets a vote in a disk cluster', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: 0 });
     const d = await startReady(cluster, 4, MEMORY);
     assert.deepEqual(d.status?.warnings, [{ code: 'storage_differs', nodes: namesOf(4) }]);
@@ -33,7 +33,7 @@ test('a memory node never gets a vote in a disk cluster', () =>
 
 for (const dataDir of [{}, { dataDir: null }]) {
   test(`a rolling restart of a memory cluster keeps the keys, ${'dataDir' in dataDir ? 'without' : 'with'} data directories`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const nodes: Quorate[] = await startThree(cluster, { ...MEMORY, ...dataDir, bootstrap: 'new' });
       for (const [i, node] of nodes.entries()) {
         await (i === 0 ? node.stop() : cluster.crash(node));
@@ -44,7 +44,7 @@ for (const dataDir of [{}, { dataDir: null }]) {
 }
 
 test('a memory cluster blocks when a majority restarts at once, and a force reset continues with the rest', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, MEMORY);
     await Promise.all([b, c].map((node) => cluster.crash(node)));
     const nodes = [a, await cluster.start(2, MEMORY)];
@@ -61,7 +61,7 @@ test('a memory cluster blocks when a majority restarts at once, and a force rese
   }));
 
 test('a memory cluster starts empty and logs an error when all members have restarted, and not before', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const old = await startThree(cluster, MEMORY);
     const id = old[0].status?.cluster;
     await Promise.all(old.map((node) => node.stop()));

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import { badarg } from '../../kit/errors.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 
 test('invalid options are refused before anything starts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const refused = (options: Partial<QuorateOptions>, details: Record<string, unknown>): Promise<void> =>
       assert.rejects(cluster.start(1, options), badarg(details));
     await refused({ clusterSize: 0 }, { argument: 'clusterSize' });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterStatus, Health, PutResult } from '../../../kv/index.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 import { until } from '../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';
@@ -87,7 +87,7 @@ test('a node that cannot join while a member is down reports no_quorum, and join
   for (const node of [a, c]) await untilStatus(node, ({ conditions }) => isDeepStrictEqual(conditions, expected));
   await cluster.start(2);
   assert.deepEqual(await c.ask('wholeReady', READY_MS), { role: 'voter' });
-  assertAnswer(await c.ask('get', 'key'), { ok: true, value: 1 });
+  assertResult(await c.ask('get', 'key'), { ok: true, value: 1 });
 });
 
 for (const storage of ['disk', 'memory']) {
@@ -102,7 +102,7 @@ for (const storage of ['disk', 'memory']) {
         node.signal(i === 2 ? 'SIGTERM' : 'SIGKILL');
         await node.ended;
         const [again] = await startReady(cluster, i + 1);
-        assertAnswer(await again.ask('put', `first of ${i}`, 1), { ok: true, value: 1 });
+        assertResult(await again.ask('put', `first of ${i}`, 1), { ok: true, value: 1 });
         assert.equal(await again.ask('useName', `name ${i}`), true);
       }
     });
@@ -120,7 +120,7 @@ for (const storage of ['disk', 'memory']) {
     );
     await a.ask('wholeReady', READY_MS);
     await b.kill();
-    for (const node of [a, c]) assertAnswer(await node.ask('get', 'key'), { ok: true, value: 1 });
+    for (const node of [a, c]) assertResult(await node.ask('get', 'key'), { ok: true, value: 1 });
   });
 }
 
@@ -129,11 +129,11 @@ test('the store is available with one of three nodes killed, and returns no_quor
   await a.ask('put', 'kept', 'yes');
   await c.ask('bind', 'bound', 'to a process of n3');
   await c.kill();
-  assertAnswer(await b.ask('put', 'kept', 'no'), { ok: true, value: 'yes' });
+  assertResult(await b.ask('put', 'kept', 'no'), { ok: true, value: 'yes' });
   for (const node of [a, b]) await untilGone(node, 'bound');
   await b.kill();
   await untilStatus(a, ({ hasQuorum }) => !hasQuorum);
-  assertAnswer(await a.ask('get', 'kept'), NO_QUORUM);
+  assertResult(await a.ask('get', 'kept'), NO_QUORUM);
   await assert.rejects(a.ask('put', 'kept', 'no', { noQuorum: 'fail' }), { code: 'no_quorum' });
 });
 
@@ -143,10 +143,10 @@ test('a key that is bound to a process is erased on every node after the process
   const places = { process: null, worker: { thread: 2 }, isolated: { isolated: true }, system: { thread: 1 } };
   for (const [key, place] of Object.entries(places)) {
     await (place === null ? b.ask('bind', key, 'bound') : b.ask('bindThread', key, place));
-    assertAnswer(await a.ask('get', key), { ok: true, value: 'bound' });
+    assertResult(await a.ask('get', key), { ok: true, value: 'bound' });
     await b.ask('unbind', key);
     for (const node of nodes) await untilGone(node, key);
-    assertAnswer(await a.ask('put', key, 'again'), { ok: true, value: 'again' });
+    assertResult(await a.ask('put', key, 'again'), { ok: true, value: 'again' });
   }
 });
 

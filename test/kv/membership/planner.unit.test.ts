@@ -73,14 +73,14 @@ function describe(plan: Plan | undefined): string {
   if (plan == null) return 'nothing';
   if (!isProposal(plan)) return `${plan.blocked} ${plan.nodes.join()}`.trim();
   const { step, proposer } = plan;
-  const words = [
+  const parts = [
     step.kind,
     'id' in step && step.id,
     'by' in step && step.by,
     'grows' in step && step.grows && 'new vote',
     'members' in step && step.members.map(({ name }) => name).join(),
   ];
-  return `${proposer}: ${words.filter(Boolean).join(' ')}`;
+  return `${proposer}: ${parts.filter(Boolean).join(' ')}`;
 }
 
 // prettier-ignore

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import { assertKeys, namesOf, putKeys, resize, startReady, startThree, untilCondition, untilVoters } from './live.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
@@ -25,7 +25,7 @@ async function writeDuring({ node }: Quorate, work: () => Promise<void>): Promis
 
 for (const storage of ['disk', 'memory'] as const) {
   test(`a cluster grows from 2 to 5 and shrinks back to 2 under load, in the order of the guide: ${storage}`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const options = { clusterSize: 2, storage };
       const nodes = await cluster.startSettledWith(options, 1, 2);
       const [a, b] = nodes as [Quorate, Quorate];
@@ -51,7 +51,7 @@ for (const storage of ['disk', 'memory'] as const) {
 }
 
 test('growing from 1 to 2 is refused at once until the second node runs', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const a = await startReady(cluster, 1, { clusterSize: 1 });
     await putKeys(a);
     await assert.rejects(resize(a, 2), errorWith('resize_refused', { condition: 'grow_needs_node' }));
@@ -62,7 +62,7 @@ test('growing from 1 to 2 is refused at once until the second node runs', () =>
   }));
 
 test('shrinking from 2 to 1 is refused at once unless both members run', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { clusterSize: 2 };
     const [a, b] = (await cluster.startSettledWith(options, 1, 2)) as [Quorate, Quorate];
     await putKeys(a);
@@ -76,7 +76,7 @@ test('shrinking from 2 to 1 is refused at once unless both members run', () =>
   }));
 
 test('a waiting shrink takes the vote of a stopping member before a non-voting node does', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     const d = await startReady(cluster, 4);
     const shrunk = resize(a, 2);
@@ -88,7 +88,7 @@ test('a waiting shrink takes the vote of a stopping member before a non-voting n
   }));
 
 test('a node that has missed a resize uses the agreed size, and warns that its option differs', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, , c] = await startThree(cluster);
     await c.stop();
     await startReady(cluster, 4, { replaceAfterMs: Infinity });

@@ -7,7 +7,7 @@ import { TransferServer } from '../../../kv/membership/transfer-server.ts';
 import { storageAt } from '../../../kv/storage/replica.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import { assertKeys, epochOf, namesOf, putKeys, replaceMember, startReady, startThree, untilVoters } from './live.ts';
 import { kvOf, paxosKvOf } from '../kit/bound.ts';
 
@@ -35,7 +35,7 @@ function startBucket({ node }: Quorate): Promise<void> {
 }
 
 test('a joining node copies all buckets before it has a vote, and only the changed keys afterwards', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const members = await startThree(cluster);
     const [a, b, c] = members;
     await Promise.all(members.map(startBucket));
@@ -67,7 +67,7 @@ test('a joining node copies all buckets before it has a vote, and only the chang
   }));
 
 test('a joining node starts over if a source fails between the copy and the step', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     const d = await startReady(cluster, 4);
     const paused = pauseAfterCopy(t, d);
@@ -84,7 +84,7 @@ test('a joining node starts over if a source fails between the copy and the step
   }));
 
 test('the cluster is unaffected if a joining node fails during its copy', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     const epoch = epochOf(a);
     const d = await startReady(cluster, 4);

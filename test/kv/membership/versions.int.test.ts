@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import { nameOf, namesOf, startReady, startThree, untilVoters } from './live.ts';
 
 /** Creates the key, which must not exist, and returns its version. */
@@ -20,7 +20,7 @@ async function createLate(quorate: Quorate, key: string): Promise<number> {
 }
 
 test('a cluster that is bootstrapped again continues above the old versions', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const alone = { clusterSize: 1, storage: 'memory', dataDir: null, bootstrap: 'new' } as const;
     const first = await startReady(cluster, 1, alone);
     const [id, before] = [first.status?.cluster, await createLate(first, 'key')];
@@ -31,7 +31,7 @@ test('a cluster that is bootstrapped again continues above the old versions', ()
   }));
 
 test('a force reset continues above the versions that only the lost members had', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster, { replaceAfterMs: Infinity, leaseMs: 250 });
     cluster.pull(nameOf(1));
     const before = await createLate(b, 'key');
@@ -42,7 +42,7 @@ test('a force reset continues above the versions that only the lost members had'
   }));
 
 test('a memory cluster that restarts empty continues above the old versions', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const alone = { clusterSize: 1, storage: 'memory', leaseMs: 250 } as const;
     const first = await startReady(cluster, 1, alone);
     const [id, before] = [first.status?.cluster, await createLate(first, 'key')];

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { QuorateOptions } from '../../../kv/index.ts';
-import { OWN_PIDS, skipWithoutPidNamespaces } from '../../kit/machine.ts';
+import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/machine.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
 
@@ -29,7 +29,7 @@ for (const when of ['starts', 'runs']) {
     `SIGTERM terminates PID 1 of a container while its node ${when}`,
     { skip: skipWithoutPidNamespaces() },
     async (t) => {
-      const [command = '', ...own] = OWN_PIDS;
+      const [command = '', ...own] = IN_PID_NAMESPACE;
       const args = ['--input-type=module', '--eval', IN_CONTAINER, JSON.stringify(await optionsOf(t)), when];
       const program = startProgram(t, command, [...own, process.execPath, ...args]);
       assert.equal(await program.ended(), 143, program.output());

@@ -35,7 +35,7 @@ async function withBreakableLink(t: TestContext, cluster: ClusterProgram) {
   const ports = [await freePort(), await freePort(), await freePort()];
   const links = [await Link.open(Math.random), await Link.open(Math.random)];
   t.after(() => Promise.all(links.map((link) => link.close())));
-  links.forEach((link, i) => link.leadTo(ports[i] as number));
+  links.forEach((link, i) => link.setTarget(ports[i] as number));
   const start = (number: number): Promise<NodeProgram> => {
     const portOf = (port: number, i: number): number => (number === 3 ? port : (links[i]?.port ?? port));
     const routes = Object.fromEntries(ports.map((port, i) => [cluster.name(i + 1), portOf(port, i)]));
@@ -79,8 +79,8 @@ test('the store blocks while a majority lacks its buckets directory, and has all
   await n3.stop();
   await n1.ask('load', 'k', KEYS, 10);
   await Promise.all([n1.stop(), n2.stop()]);
-  const bucketsOf = (number: number): string => join(cluster.folder, `${number}`, 'buckets');
-  const volumeOf = (number: number): string => join(cluster.folder, `volume-${number}`);
+  const bucketsOf = (number: number): string => join(cluster.directory, `${number}`, 'buckets');
+  const volumeOf = (number: number): string => join(cluster.directory, `volume-${number}`);
   for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
   // A missed mount leaves the mount point, which may contain a placeholder.
   mkdirSync(join(bucketsOf(2), '.keep'), { recursive: true });
@@ -105,7 +105,7 @@ test('a single node that has lost its buckets directory copies the keys again', 
   const [n1, , n3] = await startAll(cluster);
   await n1.ask('load', 'k', KEYS, 10);
   await n3.kill();
-  rmSync(join(cluster.folder, '3', 'buckets'), { recursive: true });
+  rmSync(join(cluster.directory, '3', 'buckets'), { recursive: true });
   const rejoined = await cluster.start(3);
   await until(async () => (await rejoined.status()).conditions.length === 0);
   await n1.kill();

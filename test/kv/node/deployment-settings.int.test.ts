@@ -6,22 +6,22 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { hasReason } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import { badarg } from '../../kit/errors.ts';
 
 test('an empty host and a data directory that starts with ~ are rejected', () =>
-  withInside(async (nodes) => {
-    for (const slip of [
+  withCluster(async (nodes) => {
+    for (const mistake of [
       { listen: { host: '' } },
       { epmd: { host: '' } },
       { health: { port: 0, host: '' } },
       { dataDir: '~/state' },
     ])
-      await assert.rejects(nodes.start(1, slip), badarg({ argument: 'dataDir' in slip ? 'dataDir' : /\.host$/ }));
+      await assert.rejects(nodes.start(1, mistake), badarg({ argument: 'dataDir' in mistake ? 'dataDir' : /\.host$/ }));
   }));
 
 test('a cookie with a trailing newline and wrongly inferred initial members are reported', () =>
-  withInside(async (nodes) => {
+  withCluster(async (nodes) => {
     const web = await nodes.start(1, { name: 'web01@127.0.0.1', cookie: 'secret\n' });
     assert.ok(nodes.logged.has('cookie_has_whitespace'));
     await assert.rejects(web.waitForQuorum({ timeoutMs: 100 }), { code: 'timeout' });

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePort } from '../../kit/ports.ts';
-import { runWithFewHandles } from '../../kit/programs.ts';
+import { runWithFewDescriptors } from '../../kit/programs.ts';
 
 const prelude = async (): Promise<string> => `
   import { closeSync, openSync } from 'node:fs';
@@ -28,7 +28,7 @@ test('polling for new network addresses does not throw without file descriptors'
     import { doorHosts } from '${new URL('../../../runtime/node/reachability.js', import.meta.url).href}';
     await withoutDescriptors(() => doorHosts('a@host', '0.0.0.0')[0]);
   `;
-  assert.equal(await runWithFewHandles(t, program), 'host\n');
+  assert.equal(await runWithFewDescriptors(t, program), 'host\n');
 });
 
 test('metrics and dashboard data are available without file descriptors', async (t) => {
@@ -45,7 +45,7 @@ test('metrics and dashboard data are available without file descriptors', async 
     await withoutDescriptors(async () => /heapUsedBytes/.test(await read('data/cluster')));
     await quorate.stop();
   `;
-  assert.equal(await runWithFewHandles(t, program), 'true\ntrue\n');
+  assert.equal(await runWithFewDescriptors(t, program), 'true\ntrue\n');
 });
 
 test('a node and a dashboard that failed to start can start once file descriptors are available', async (t) => {
@@ -56,7 +56,7 @@ test('a node and a dashboard that failed to start can start once file descriptor
     await quorate.observe();
     await quorate.stop();
   `;
-  assert.equal(await runWithFewHandles(t, program), 'system_limit\nsystem_limit\n');
+  assert.equal(await runWithFewDescriptors(t, program), 'system_limit\nsystem_limit\n');
 });
 
 test('a module that failed to load is loaded on any thread once file descriptors are available', async (t) => {
@@ -71,7 +71,7 @@ test('a module that failed to load is loaded on any thread once file descriptors
     }
     await quorate.stop();
   `;
-  assert.equal(await runWithFewHandles(t, program), 'module_failed\nmodule_failed\n');
+  assert.equal(await runWithFewDescriptors(t, program), 'module_failed\nmodule_failed\n');
 });
 
 test('a start in a deleted working directory fails with a specific error, and succeeds after chdir', async (t) => {
@@ -86,7 +86,7 @@ test('a start in a deleted working directory fails with a specific error, and su
     console.log((await quorate.ready()).role);
     await quorate.stop();
   `;
-  assert.match(await runWithFewHandles(t, program), /working_directory_deleted\nvoter\n$/);
+  assert.match(await runWithFewDescriptors(t, program), /working_directory_deleted\nvoter\n$/);
 });
 
 test('a start with too few file descriptors reports system_limit, not a thread or module failure', async (t) => {
@@ -94,7 +94,7 @@ test('a start with too few file descriptors reports system_limit, not a thread o
     await (await start()).stop();
     for (let free = 4; free < 14; free++) await withoutDescriptors(async () => (await start()).stop(), free);
   `;
-  const codes = await runWithFewHandles(t, program);
+  const codes = await runWithFewDescriptors(t, program);
   assert.match(codes, /system_limit/);
   assert.doesNotMatch(codes, /thread_ended|module_failed|listen_failed/);
 });

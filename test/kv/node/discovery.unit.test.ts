@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { finderOf, type Discovery, type Resolvers } from '../../../kv/node/discovery.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 import { until } from '../../kit/wait.ts';
 import { badarg } from '../../kit/errors.ts';
 
@@ -31,7 +31,7 @@ test('a node with an explicit name finds nodes that are named in the same way', 
 });
 
 test('a node joins a peer that is discovered later, and a lookup function that throws is retried', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     let asked = 0;
     const peers = (): readonly string[] => {
       asked += 1;
@@ -47,7 +47,7 @@ test('a node joins a peer that is discovered later, and a lookup function that t
   }));
 
 test('a node without a cluster reports a lookup that fails or returns no node names', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const lookups = [
       [() => Promise.reject(new Error('ENOTFOUND peers')), /ENOTFOUND peers/],
       [() => ['http://10.0.0.7'], /10.0.0.7/],

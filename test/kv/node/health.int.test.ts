@@ -14,13 +14,13 @@ import { resume, suspend } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
-import { assertAnswer } from '../../kit/answers.ts';
-import { settled, withInside } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/answers.ts';
+import { settled, withCluster } from '../kit/cluster-inside.ts';
 import { hasReason, reasonCodes } from '../../kit/log.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
 test('a node without a quorum is live but not ready, and stays started once it has had a quorum', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const first = await cluster.start(1);
     assert.deepEqual(
       { ...first.health(), waits: first.health().waits.length > 0 },
@@ -35,7 +35,7 @@ test('a node without a quorum is live but not ready, and stays started once it h
   }));
 
 test('a node is not ready while the proposer of one of its buckets restarts', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     await quorate.ready();
     const pidOf = (name: string): Pid => quorate.node.whereis(name) ?? assert.fail(name);
@@ -50,21 +50,21 @@ test('a node is not ready while the proposer of one of its buckets restarts', ()
   }));
 
 test('a node that will fill a vacancy among the voters is not ready before it votes', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const others = await cluster.startSettled(1, 2);
     const third = await cluster.start(3);
     const whenStarted = new Set<boolean>();
-    const look = (): unknown =>
+    const record = (): unknown =>
       third.health().started && whenStarted.add(third.status?.members.includes(cluster.name(3)) === true);
-    third.on('status', look);
-    look();
+    third.on('status', record);
+    record();
     await settled(third, ...others);
     await until(() => third.health().ready);
     assert.deepEqual([...whenStarted], [true]);
   }));
 
 test('a new node that is expected to replace a missing member is not ready', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [third] = await cluster.startSettled(3, 1, 2);
     await cluster.crash(third as Quorate);
     const spare = await cluster.start(4);
@@ -76,7 +76,7 @@ test('a new node that is expected to replace a missing member is not ready', () 
   }));
 
 test('the other nodes stay ready while a member restarts', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [third, ...others] = (await cluster.startSettled(3, 1, 2)) as [Quorate, ...Quorate[]];
     await until(() => others.every((node) => node.health().ready));
     const seen = new Set<boolean>();
@@ -87,7 +87,7 @@ test('the other nodes stay ready while a member restarts', () =>
   }));
 
 test('a node without enough voters stays ready for three seconds, but only during a state transfer', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first] = await cluster.startSettled(1, 2, 3);
     const status = first?.status as ClusterStatus;
     const untilMs = (state: MemberStatus['state'], formerMs: number, nowMs: number): number => {
@@ -104,11 +104,11 @@ test('a node without enough voters stays ready for three seconds, but only durin
   }));
 
 test('all nodes report a member whose disk is full, until it has recovered', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     const disk = cluster.disk('/n1/buckets');
     disk.freeBytes = 0;
-    assertAnswer(await paxosKvOf(nodes[1] as Quorate).put('k', 'v'), { ok: true, value: 'v' });
+    assertResult(await paxosKvOf(nodes[1] as Quorate).put('k', 'v'), { ok: true, value: 'v' });
     await until(() =>
       nodes.every((node) => hasReason(node, 'disk_failed', { peer: cluster.name(1), detail: /no space left/ })),
     );
@@ -118,7 +118,7 @@ test('all nodes report a member whose disk is full, until it has recovered', () 
   }));
 
 test('metrics report the round-trip time to each connected node and the event loop delay', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
     let before = await first.metrics();
     // Members exchange messages periodically, so the queue is not always empty.
@@ -141,7 +141,7 @@ test('metrics report the round-trip time to each connected node and the event lo
     assert.match(await first.metricsText(), /^quorate_peer_round_trip_seconds\{node="n2@127\.0\.0\.1"\} 0\.\d+$/m);
   }));
 
-async function withServed(
+async function withHealthServer(
   fn: (quorate: Quorate, ask: (path: string) => Promise<Response>) => Promise<void>,
 ): Promise<void> {
   const port = await freePort();
@@ -164,7 +164,7 @@ async function withServed(
 }
 
 test('the health server limits idle connections and closes them after a few seconds', () =>
-  withServed(async (_quorate, ask) => {
+  withHealthServer(async (_quorate, ask) => {
     const { port } = new URL((await ask('/live')).url);
     const silent = Array.from({ length: 300 }, () =>
       connect(Number(port), '127.0.0.1')
@@ -214,7 +214,7 @@ test('the health server shares one measurement among scrapes, allows keep-alive,
 });
 
 test('probes and scrapes are answered over HTTP', () =>
-  withServed(async (quorate, ask) => {
+  withHealthServer(async (quorate, ask) => {
     await quorate.ready();
     await until(async () => (await ask('/ready')).status === 200);
     for (const probe of ['live', 'started']) assert.equal((await ask(`/${probe}`)).status, 200);
@@ -236,18 +236,18 @@ test('probes and scrapes are answered over HTTP', () =>
       const [, name = ''] = /^(\w+)(?:\{(?:\w+="[^"]*",?)+\})? \d+(?:\.\d+)?(?:e-?\d+)?$/.exec(line) ?? [];
       assert.ok(families.has(name.replace(/_(?:bucket|sum|count)$/, '')) || families.has(name), line);
     }
-    const classes = Array.from(text.matchAll(/_bucket\{.*kind="put",outcome="ok",le=.*\} (\d+)$/gm), (m) =>
+    const bucketCounts = Array.from(text.matchAll(/_bucket\{.*kind="put",outcome="ok",le=.*\} (\d+)$/gm), (m) =>
       Number(m[1]),
     );
     assert.deepEqual(
-      classes,
-      classes.toSorted((a, b) => a - b),
+      bucketCounts,
+      bucketCounts.toSorted((a, b) => a - b),
     );
-    assert.equal(classes.at(-1), 6);
+    assert.equal(bucketCounts.at(-1), 6);
   }));
 
 test('a start fails with an error that names the health port if the port is in use', () =>
-  withServed(async (quorate) => {
+  withHealthServer(async (quorate) => {
     const { port } = quorate.node;
     const options = { name: 'n2@127.0.0.1', cookie: 'secret', health: { port, host: '127.0.0.1' } };
     await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
@@ -276,7 +276,7 @@ test('an idle connection to the health server does not keep the OS process alive
 });
 
 test('stopping only the LocalNode closes the health port and makes waitForQuorum reject', () =>
-  withServed(async (quorate, ask) => {
+  withHealthServer(async (quorate, ask) => {
     await quorate.ready();
     const port = Number(new URL((await ask('/ready')).url).port);
     await quorate.node.stop();

@@ -6,7 +6,7 @@ import { STARTUP_MS } from '../../../kv/membership/status-log.ts';
 import type { QuorateOptions } from '../../../kv/index.ts';
 import { settle } from '../../../kv/tools/testing/clockwork.ts';
 import { LogRecorder } from '../../kit/log.ts';
-import { eventually, withInside } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/cluster-inside.ts';
 import { SlowWorld } from '../kit/slow-world.ts';
 
 function createWorld(t: TestContext, seed: number, size: number, options: QuorateOptions): [SlowWorld, LogRecorder] {
@@ -67,7 +67,7 @@ test('a node that finds no quorum reports that after the startup period', async 
 });
 
 test('pino receives the code, the node and the fields of the store and of the runtime', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const records: Record<string, unknown>[] = [];
     const logger = pino({}, { write: (json) => records.push(JSON.parse(json) as Record<string, unknown>) });
     const { node } = await cluster.start(1, { clusterSize: 1, logger });
@@ -94,7 +94,7 @@ test('pino receives the code, the node and the fields of the store and of the ru
   }));
 
 test('the default logger writes the time, the level and the code to stderr', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     let written = '';
     t.mock.method(process.stderr, 'write', (text: string) => Boolean((written += text)));
     await cluster.start(1, { clusterSize: 1, logger: undefined as never });

@@ -16,7 +16,7 @@ import { makeCertificates, skipWithoutOpenssl } from '../../kit/certificates.ts'
 import { hasReason, LogRecorder } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
-import { withInside } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/cluster-inside.ts';
 
 const [N1, N2] = ['n1@127.0.0.1', 'n2@127.0.0.1'] as const;
 const COMMON = { dataDir: null, bootstrap: 'new', peers: [N1, N2], clusterSize: 2 } as const;
@@ -64,7 +64,7 @@ test('a node behind NAT that dials with another cookie is reported until it is g
 
 for (const others of [[], [3]])
   test(`log listeners learn of a wrong cookie ${others.length > 0 ? 'with' : 'without'} a quorum`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const [first] = await Promise.all([1, ...others].map((number) => cluster.start(number)));
       const log = new LogRecorder();
       first?.on('log', log.logger);

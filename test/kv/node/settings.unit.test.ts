@@ -43,13 +43,13 @@ test('an address has a host, a port, or both', () => {
 });
 
 test('a variable with the suffix _FILE names the file that contains the value', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-settings-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-settings-'));
   try {
-    const file = join(folder, 'cookie');
+    const file = join(directory, 'cookie');
     writeFileSync(file, 'secret\n', { mode: 0o600 });
     assert.deepEqual(withEnvironment({}, { QUORATE_COOKIE_FILE: file }), { cookie: 'secret' });
     assert.throws(
-      () => withEnvironment({}, { QUORATE_COOKIE_FILE: join(folder, 'none') }),
+      () => withEnvironment({}, { QUORATE_COOKIE_FILE: join(directory, 'none') }),
       /^.*QUORATE_COOKIE_FILE: ENOENT/,
     );
     assert.throws(
@@ -75,7 +75,7 @@ test('a variable with the suffix _FILE names the file that contains the value', 
       badarg({ variable: 'QUORATE_COOKIE', why: /chmod go-w/ }),
     );
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 });
 

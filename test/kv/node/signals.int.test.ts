@@ -23,7 +23,7 @@ const program = (port: number, more: string): string => `
   setInterval(() => undefined, 1000);
 `;
 
-async function end(t: TestContext, more: string): Promise<unknown[]> {
+async function terminate(t: TestContext, more: string): Promise<unknown[]> {
   const args = ['--input-type=module', '--eval', program(await freePort(), more)];
   const running = startProgram(t, process.execPath, args);
   await running.printed(/works/);
@@ -32,16 +32,16 @@ async function end(t: TestContext, more: string): Promise<unknown[]> {
 }
 
 test('an application without a SIGTERM handler stops its node and then terminates by the signal', async (t) => {
-  assert.deepEqual(await end(t, ''), ['SIGTERM', 'works\naborted\n']);
+  assert.deepEqual(await terminate(t, ''), ['SIGTERM', 'works\naborted\n']);
 });
 
 test('an application with a SIGTERM handler decides how it exits', async (t) => {
-  assert.deepEqual(await end(t, `process.once('SIGTERM', () => process.exit(7));`), [7, 'works\n']);
+  assert.deepEqual(await terminate(t, `process.once('SIGTERM', () => process.exit(7));`), [7, 'works\n']);
 });
 
 test('the hooks of the package signal-exit run after the node has stopped', async (t) => {
   const hook = `(await import('${import.meta.resolve('signal-exit')}')).onExit(() => console.log('hook'));`;
-  assert.deepEqual(await end(t, hook), ['SIGTERM', 'works\naborted\nhook\n']);
+  assert.deepEqual(await terminate(t, hook), ['SIGTERM', 'works\naborted\nhook\n']);
 });
 
 for (const second of ['SIGTERM', 'SIGINT'])
@@ -53,7 +53,7 @@ for (const second of ['SIGTERM', 'SIGINT'])
     await Paxtor.query();
     console.log('continues');
   }));`;
-    assert.match((await end(t, echo)).join(), /^SIGTERM,.*continues/s);
+    assert.match((await terminate(t, echo)).join(), /^SIGTERM,.*continues/s);
   });
 
 test('neither a pending lock request nor an uncaught abort interrupts the shutdown', async (t) => {
@@ -64,13 +64,13 @@ test('neither a pending lock request nor an uncaught abort interrupts the shutdo
     leadership.hold.signal.onabort = () => withLock('aborted', () => leadership.resign());
     leader.campaign('office', 2).catch(() => process.exit(1));
     await new Promise((held) => void withLock('aborted', ({ signal }) => delay(60_000, held(), { signal })));`;
-  assert.deepEqual(await end(t, careless), ['SIGTERM', 'works\naborted\n']);
+  assert.deepEqual(await terminate(t, careless), ['SIGTERM', 'works\naborted\n']);
 });
 
 test('an uncaught error that is not an abort is printed during the shutdown', async (t) => {
   const faulty = `await new Promise((held) => void withLock('other', ({ signal }) =>
     new Promise((_, reject) => held(signal.addEventListener('abort', () => reject(new Error('a bug')))))));`;
-  assert.match((await end(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
+  assert.match((await terminate(t, faulty)).join(), /^SIGTERM,.*Error: a bug/s);
 });
 
 test('withLocks rejects with stopped if a shutdown begins while it waits for its second lock', async (t) => {
@@ -82,7 +82,7 @@ test('withLocks rejects with stopped if a shutdown begins while it waits for its
       withLocks(['a', 'b'], () => undefined).catch(({ code }) => console.log(code));
       while (!(await Paxtor.query()).some(({ waiters }) => waiters.length > 0));
     }));`;
-  assert.deepEqual(await end(t, half), ['SIGTERM', 'works\naborted\nstopped\n']);
+  assert.deepEqual(await terminate(t, half), ['SIGTERM', 'works\naborted\nstopped\n']);
 });
 
 test('a signal waits for a shutdown that the application has already begun', async (t) => {
@@ -107,7 +107,7 @@ test('an application that stops its node and raises the signal again terminates 
     await quorate.node.stop();
     process.kill(process.pid, 'SIGTERM');
   });`;
-  assert.equal((await end(t, again))[0], 'SIGTERM');
+  assert.equal((await terminate(t, again))[0], 'SIGTERM');
 });
 
 test('the echo of a signal that the application handles once does not interrupt the shutdown', async (t) => {
@@ -119,7 +119,7 @@ test('the echo of a signal that the application handles once does not interrupt 
     await new Promise(setImmediate);
     console.log('continues');
   }).catch(() => undefined));`;
-  assert.match((await end(t, own)).join(), /^SIGTERM,.*continues/s);
+  assert.match((await terminate(t, own)).join(), /^SIGTERM,.*continues/s);
 });
 
 for (const [then, ended] of [
@@ -129,7 +129,7 @@ for (const [then, ended] of [
   test(`work that is aborted by quorate.stop() does not interrupt the shutdown (then: ${then})`, async (t) => {
     const own = `process.once('SIGTERM', () => quorate.stop().then(() => (console.log('has stopped'), ${then})));
     void (async () => { for (;;) await withLock('other', () => new Promise(setImmediate)); })();`;
-    assert.match((await end(t, own)).join(), ended);
+    assert.match((await terminate(t, own)).join(), ended);
   });
 
 test('Application stops the node and exits with 0 despite an echo and aborted work', async (t) => {
@@ -140,7 +140,7 @@ test('Application stops the node and exits with 0 despite an echo and aborted wo
       signal.onabort = () => process.kill(process.pid, 'SIGTERM');
       return delay(60_000, held(), { signal });
     }));`;
-  assert.deepEqual(await end(t, trees), [0, 'works\naborted\n']);
+  assert.deepEqual(await terminate(t, trees), [0, 'works\naborted\n']);
 });
 
 test('an exit during the shutdown of a node with connected peers is logged', async (t) => {
@@ -151,14 +151,14 @@ test('an exit during the shutdown of a node with connected peers is logged', asy
     while (quorate.node.nodes().length === 0) await new Promise(setImmediate);
     quorate.on('log', (_level, _text, { code }) => console.log(code));
     process.on('SIGTERM', () => (quorate.stop(), process.exit(0)));`;
-  assert.match((await end(t, exits)).join(), /^0,.*handoff_interrupted/s);
+  assert.match((await terminate(t, exits)).join(), /^0,.*handoff_interrupted/s);
 });
 
 const LOGS = `quorate.on('log', (level, _text, { code }) => level === 'warn' && console.log(code));`;
 
 for (const handler of ['process.exit(0)', 'setImmediate(() => process.exit(0))', '(quorate.stop(), process.exit(0))'])
   test(`an exit after a signal without a graceful shutdown is logged: ${handler}`, async (t) => {
-    assert.deepEqual(await end(t, `${LOGS} process.on('SIGTERM', () => ${handler});`), [
+    assert.deepEqual(await terminate(t, `${LOGS} process.on('SIGTERM', () => ${handler});`), [
       0,
       'works\nshutdown_skipped\n',
     ]);
@@ -166,7 +166,7 @@ for (const handler of ['process.exit(0)', 'setImmediate(() => process.exit(0))',
 
 test('an exit after a graceful shutdown is not logged, and neither is an exit without a signal', async (t) => {
   const stops = `${LOGS} process.on('SIGTERM', () => quorate.stop().then(() => process.exit(0)));`;
-  assert.deepEqual(await end(t, stops), [0, 'works\naborted\n']);
+  assert.deepEqual(await terminate(t, stops), [0, 'works\naborted\n']);
   const args = ['--input-type=module', '--eval', program(await freePort(), `${LOGS} process.exit(0);`)];
   const script = startProgram(t, process.execPath, args);
   assert.deepEqual([await script.ended(), script.output()], [0, '']);
@@ -178,13 +178,13 @@ const application = (spec: string, options = ''): string => `
 
 test('an uncaught error in prepareStop makes the application exit with 1 after the shutdown', async (t) => {
   const fails = `prepareStop: () => new Promise((done) => { Promise.reject(new Error('a bug')); setImmediate(done); })`;
-  assert.match((await end(t, application(fails))).join(), /^1,.*aborted.*Error: a bug/s);
+  assert.match((await terminate(t, application(fails))).join(), /^1,.*aborted.*Error: a bug/s);
 });
 
 test('an uncaught error in an afterStop that hangs gives exit code 1, also with a custom exit function', async (t) => {
   const hangs = `afterStop: () => new Promise(() => setImmediate(() => { throw new Error('a bug'); }))`;
-  assert.match((await end(t, application('', hangs))).join(), /^1,.*Error: a bug.*aborted/s);
-  assert.equal((await end(t, application('', `${hangs}, exit: (code) => process.exit(10 + code)`)))[0], 11);
+  assert.match((await terminate(t, application('', hangs))).join(), /^1,.*Error: a bug.*aborted/s);
+  assert.equal((await terminate(t, application('', `${hangs}, exit: (code) => process.exit(10 + code)`)))[0], 11);
 });
 
 test('an echo is recognized even if the event loop was blocked for more than a second', async (t) => {
@@ -192,12 +192,12 @@ test('an echo is recognized even if the event loop was blocked for more than a s
     process.kill(process.pid, 'SIGTERM');
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
   }`;
-  assert.deepEqual(await end(t, application(busy)), [0, 'works\naborted\n']);
+  assert.deepEqual(await terminate(t, application(busy)), [0, 'works\naborted\n']);
 });
 
 test('loops that retry immediately do not prevent the application from exiting on a signal', async (t) => {
   const loops = `const { kv, PaxosKV } = await import('${KV}');
     const calls = [() => kv.update('key', () => 1), () => withLock('other', () => 1), () => PaxosKV.watch('key').next()];
     process.on('SIGTERM', () => calls.forEach(async (call) => { for (;;) await call().catch(() => undefined); }));`;
-  assert.equal((await end(t, application('') + loops))[0], 0);
+  assert.equal((await terminate(t, application('') + loops))[0], 0);
 });

@@ -19,7 +19,7 @@ function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log =
     cookie: 'late',
     clusterSize: 1,
     threads: 0,
-    env: Object.assign(env, { folder } satisfies Partial<Env>),
+    env: Object.assign(env, { directory: folder } satisfies Partial<Env>),
     dataDir: '/data',
     transport: new MemoryNetwork({ env }).transport(),
     logger: log.logger,

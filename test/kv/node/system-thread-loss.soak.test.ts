@@ -19,7 +19,7 @@ import {
 import { realEnv } from '../../../runtime/env.ts';
 import { atom, LocalNode } from '../../../runtime/index.ts';
 import { freePort } from '../../kit/ports.ts';
-import { hasErlang, runWithFewHandles, startErlang } from '../../kit/programs.ts';
+import { hasErlang, runWithFewDescriptors, startErlang } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { hasReason, LogRecorder, reasonCodes } from '../../kit/log.ts';
@@ -118,14 +118,14 @@ test('a lock request waits for the store to restart, subject to timeoutMs and if
   const a = await start(t, { preload });
   await loseThread(a);
   const never = (): never => assert.fail('the function of an abandoned lock request ran');
-  const [patient, ...others] = await a.node.run(() =>
+  const [unlimited, ...others] = await a.node.run(() =>
     Promise.allSettled([
       withLock('key', () => 'held'),
       withLock('key', { timeoutMs: 10 }, never),
       withLock('key', { ifAvailable: true }, never),
     ]),
   );
-  assert.deepEqual(patient, { status: 'fulfilled', value: 'held' });
+  assert.deepEqual(unlimited, { status: 'fulfilled', value: 'held' });
   const codes = others.map((other) => other.status === 'rejected' && (other.reason as StoreError).code);
   assert.deepEqual(codes, ['timeout', 'no_quorum']);
   assert.equal(await a.node.run(() => withLock('key', { ifAvailable: true }, () => 'free')), 'free');
@@ -184,7 +184,7 @@ const WITHOUT_DESCRIPTORS = `
 `;
 
 test('a thread that failed to start for lack of file descriptors starts once they are available', async (t) => {
-  assert.equal(await runWithFewHandles(t, WITHOUT_DESCRIPTORS), 'thread_ended\nvoter b\n');
+  assert.equal(await runWithFewDescriptors(t, WITHOUT_DESCRIPTORS), 'thread_ended\nvoter b\n');
 });
 
 const FAILED_LOAD = `
@@ -212,7 +212,7 @@ const FAILED_LOAD = `
 `;
 
 test('a thread that failed to load the store for lack of file descriptors is replaced', async (t) => {
-  assert.equal(await runWithFewHandles(t, FAILED_LOAD), 'not loaded\nvoter\n');
+  assert.equal(await runWithFewDescriptors(t, FAILED_LOAD), 'not loaded\nvoter\n');
 });
 
 test('if the system thread dies again while it dials, one store remains and the peers are dialed again', async (t) => {
@@ -269,7 +269,7 @@ const ONE_DESCRIPTOR = `
 `;
 
 test('running out of file descriptors while locking a directory leaves no lock behind', async (t) => {
-  assert.equal(await runWithFewHandles(t, ONE_DESCRIPTOR), 'EMFILE []\n');
+  assert.equal(await runWithFewDescriptors(t, ONE_DESCRIPTOR), 'EMFILE []\n');
 });
 
 test('a new system thread refuses Erlang nodes that use a reserved name or the name of a former peer', async (t) => {

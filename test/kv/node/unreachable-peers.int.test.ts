@@ -21,17 +21,17 @@ for (const [failure, hasEpmd, reason] of [
   ['timeout', false, 'timeout'],
 ] as const) {
   test(`a dial that fails with ${failure} is reported as ${reason}`, async (t) => {
-    const nobody = { host: '127.0.0.1', port: await freePort() };
+    const closedPort = { host: '127.0.0.1', port: await freePort() };
     const transport: Transport = {
       listen: (address, onConnection) => tcpTransport.listen(address, onConnection),
       dial: (address, events) =>
         address.host === 'far'
-          ? tcpTransport.dial(nobody, { ...events, onClose: () => events.onClose(failure) })
+          ? tcpTransport.dial(closedPort, { ...events, onClose: () => events.onClose(failure) })
           : tcpTransport.dial(address, events),
     };
-    const way = hasEpmd ? { epmd: { port: await freePort() } } : { resolve: () => ({ host: 'far', port: 1 }) };
+    const lookup = hasEpmd ? { epmd: { port: await freePort() } } : { resolve: () => ({ host: 'far', port: 1 }) };
     const peers = [COMMON.name, 'n2@far'];
-    const quorate = await startQuorate({ ...COMMON, ...way, peers, transport, logger: false });
+    const quorate = await startQuorate({ ...COMMON, ...lookup, peers, transport, logger: false });
     t.after(() => quorate.stop());
     await until(() => hasReason(quorate, 'peer_unreachable', { peer: 'n2@far', reason }));
   });

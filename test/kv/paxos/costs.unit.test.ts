@@ -177,7 +177,7 @@ for (const N of [3, 5]) {
     });
 
     it('an erase takes two round trips once a majority has observed the end of the lifetime', () => {
-      const cluster = new SmallCluster(N, { forgets: false });
+      const cluster = new SmallCluster(N, { purges: false });
       const ver = putToBeErased(cluster);
       reset(cluster);
       assert.equal(cluster.finish(0, createErase('k', ver)).kind, 'ok');

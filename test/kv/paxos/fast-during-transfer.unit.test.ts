@@ -7,7 +7,7 @@ import { describe, it } from 'node:test';
 import { firstConfig, nextConfig } from '../../../kv/membership/config.ts';
 import { createAcceptor, stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { makeCell } from '../../../kv/paxos/change.ts';
-import { adopt, merge } from '../../../kv/paxos/transfer.ts';
+import { adopt, applyTransfer } from '../../../kv/paxos/transfer.ts';
 
 const members = ['a', 'b', 'c'].map((id) => ({ id, name: id }));
 const config = nextConfig(firstConfig('test', 3, members, 'memory'), { kind: 'remove', id: 'c' });
@@ -37,7 +37,7 @@ describe('a fast value that is offered during a state transfer', () => {
   it('gets only a promise even if the member has inherited that value', () => {
     const [incomplete, complete] = [member('a', 1), member('b', 2)];
     assert.deepEqual(offer(complete), ['taken']);
-    merge(incomplete, config, [{ floor: complete.floor, entries: complete.keys }]);
+    applyTransfer(incomplete, config, [{ lowWater: complete.lowWater, entries: complete.keys }]);
     assert.equal(incomplete.keys.get('k')?.cell, fast);
     assert.deepEqual(offer(incomplete), ['promise']);
   });

@@ -94,13 +94,13 @@ describe('lifetimes at one acceptor', () => {
     assert.equal(isGone(), true);
     acceptor.keys.delete('k2');
     assert.equal(isGone(), false);
-    acceptor.floor = ballot(6, 0);
+    acceptor.lowWater = ballot(6, 0);
     assert.equal(isGone(), true);
   });
 
   it('a key that is missing below the low-water mark does not count as gone during a state transfer', () => {
     const acceptor = member();
-    acceptor.floor = ballot(6, 0);
+    acceptor.lowWater = ballot(6, 0);
     adopt(acceptor, nextConfig(configOf(3), { kind: 'remove', id: 'r2' }), 1);
     assert.equal(isIncarnationGone(acceptor, 'k2', ballot(2)), false);
   });

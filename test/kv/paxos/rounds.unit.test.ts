@@ -310,7 +310,7 @@ describe('operations under faults', () => {
   });
 
   it('a tombstone that all members accepted is purged, and a later put creates a higher version', () => {
-    const cluster = new SmallCluster(3, { forgets: true });
+    const cluster = new SmallCluster(3, { purges: true });
     const bind = { pid: null, node: 'gone', key: null, until: null };
     const put = cluster.finish(0, createPut('k', 1, bind));
     assert.ok(put.kind === 'ok' && put.cell !== null);

@@ -20,13 +20,13 @@ import { decideRead } from '../../../kv/paxos/read.ts';
 import { adopt } from '../../../kv/paxos/transfer.ts';
 import { configOf } from './small-cluster.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
-import type { Deciding } from '../../../kv/paxos/decide.ts';
+import type { DecisionInput } from '../../../kv/paxos/decide.ts';
 import type { Ballot, Cell, Holding, Promised, RegisterReply, RegisterRequest } from '../../../kv/paxos/messages.ts';
 
 const ballot = (r: number, p = 1, e = 1): Ballot => ({ epoch: e, round: r, proposer: p });
 const cellOf = (value: unknown, b: Ballot): Cell => makeCell({ live: true, value, bind: null }, null, b);
 const classic = (r: number, cell: Cell, more: Partial<Holding> = {}): Holding => {
-  return { acceptedAt: ballot(r), fast: false, cell, chosen: false, acceptedEpoch: 1, floorBefore: ZERO, ...more };
+  return { acceptedAt: ballot(r), fast: false, cell, chosen: false, acceptedEpoch: 1, lowWaterBefore: ZERO, ...more };
 };
 const fast = (r: number, cell: Cell, more: Partial<Holding> = {}): Holding => ({
   ...classic(r, cell, more),
@@ -114,7 +114,7 @@ describe('an acceptor', () => {
 
   it('refuses ballots below its low-water mark for unknown keys', () => {
     const acceptor = newAcceptor();
-    acceptor.floor = ballot(5, 0, 2);
+    acceptor.lowWater = ballot(5, 0, 2);
     acceptor.epoch = 2;
     const low = ballot(4, 1, 2);
     const old = { ...accept(ballot(9), cellOf('x', ballot(9))), epoch: 2 };
@@ -123,11 +123,11 @@ describe('an acceptor', () => {
     assert.equal(acceptor.keys.size, 0);
     const later = ballot(5, 1, 2);
     assert.equal(send(acceptor, { ...accept(later, cellOf('x', later)), epoch: 2 })?.kind, 'accepted');
-    assert.equal(acceptor.keys.get('k')?.floorBefore, acceptor.floor);
+    assert.equal(acceptor.keys.get('k')?.lowWaterBefore, acceptor.lowWater);
   });
 
   it('purges only the named tombstone, and only if it has promised no higher ballot', () => {
-    const forget: RegisterRequest = { kind: 'purge', epoch: 1, key: 'k', ballot: ballot(4), floor: ballot(5, 0) };
+    const forget: RegisterRequest = { kind: 'purge', epoch: 1, key: 'k', ballot: ballot(4), lowWater: ballot(5, 0) };
     const live = newAcceptor();
     send(live, accept(ballot(4), cellOf('x', ballot(4))));
     send(live, forget);
@@ -148,7 +148,7 @@ describe('an acceptor', () => {
     send(exact, accept(ballot(4), EMPTY));
     send(exact, forget);
     assert.equal(exact.keys.size, 0);
-    assert.deepEqual(exact.floor, ballot(5, 0));
+    assert.deepEqual(exact.lowWater, ballot(5, 0));
     assert.equal(exact.clock, 5);
   });
 
@@ -228,13 +228,18 @@ describe('a plain read', () => {
     const x = cellOf('x', ballot(3));
     const known = classic(3, x, { chosen: true });
     assert.deepEqual(decideRead([known, NOTHING_HELD], config), { kind: 'done', cell: x });
-    assert.deepEqual(decideRead([known, { ...NOTHING_HELD, floorBefore: ballot(2) }], config), {
+    assert.deepEqual(decideRead([known, { ...NOTHING_HELD, lowWaterBefore: ballot(2) }], config), {
       kind: 'done',
       cell: x,
     });
-    assert.deepEqual(decideRead([known, { ...NOTHING_HELD, floorBefore: ballot(5) }], config), { kind: 'unsettled' });
-    assert.deepEqual(decideRead([known, classic(3, x, { floorBefore: ballot(5) })], config), { kind: 'done', cell: x });
-    const missed = { ...NOTHING_HELD, floorBefore: ballot(5) };
+    assert.deepEqual(decideRead([known, { ...NOTHING_HELD, lowWaterBefore: ballot(5) }], config), {
+      kind: 'unsettled',
+    });
+    assert.deepEqual(decideRead([known, classic(3, x, { lowWaterBefore: ballot(5) })], config), {
+      kind: 'done',
+      cell: x,
+    });
+    const missed = { ...NOTHING_HELD, lowWaterBefore: ballot(5) };
     assert.deepEqual(
       decideRead([known, missed, classic(3, x)], config),
       { kind: 'done', cell: x },
@@ -248,7 +253,7 @@ describe('the decision of a proposer', () => {
   const promised = (holding: Holding, more: Partial<Promised> = {}): Promised => {
     return { kind: 'promise', from: 0, epoch: 1, ballot: ballot(9), clock: 9, seen: null, ...holding, ...more };
   };
-  const put = (offers: Deciding['offers'] = []): Deciding => {
+  const put = (offers: DecisionInput['offers'] = []): DecisionInput => {
     return { kind: 'put', change: putChange('mine', null), life: null, ballot: ballot(99), offers };
   };
   const offer = { ballot: ballot(5), result: 'mine' };
@@ -287,7 +292,7 @@ describe('the decision of a proposer', () => {
     assert.deepEqual(cell.historyCut, ballot(6));
     const dropped = decide(put([offer]), [promised(classic(30, cell)), promised(classic(30, cell))], config);
     assert.deepEqual(dropped, { kind: 'done', outcome: { kind: 'unknown' } });
-    const forgot = { ...NOTHING_HELD, floorBefore: ballot(8, 0) };
+    const forgot = { ...NOTHING_HELD, lowWaterBefore: ballot(8, 0) };
     const forgotten = decide(put([offer]), [promised(NOTHING_HELD), promised(forgot)], config);
     assert.deepEqual(forgotten, { kind: 'done', outcome: { kind: 'unknown' } });
   });
@@ -322,7 +327,7 @@ describe('the decision of a proposer', () => {
     assert.equal(low.kind, 'write');
     const high = decide(put([offer]), [promised(classic(7, x)), promised(classic(7, x))], config);
     assert.equal(high.kind, 'done');
-    const read: Deciding = { ...put([offer]), change: () => ({ draft: null, result: null }) };
+    const read: DecisionInput = { ...put([offer]), change: () => ({ draft: null, result: null }) };
     assert.equal(decide(read, [promised(NOTHING_HELD), promised(NOTHING_HELD)], config).kind, 'write');
     assert.equal(
       decide({ ...read, offers: [] }, [promised(NOTHING_HELD), promised(NOTHING_HELD)], config).kind,
@@ -334,7 +339,7 @@ describe('the decision of a proposer', () => {
     const v = ballot(3);
     const x = makeCell({ live: true, value: 'x', bind: { pid: null, node: 'n', key: null, until: null } }, null, v);
     const seen = v;
-    const erase: Deciding = { kind: 'erase', change: eraseChange(v), life: v, ballot: ballot(99), offers: [] };
+    const erase: DecisionInput = { kind: 'erase', change: eraseChange(v), life: v, ballot: ballot(99), offers: [] };
     const both = [promised(classic(3, x), { seen }), promised(classic(3, x), { seen })];
     const decision = decide(erase, both, config);
     assert.ok(decision.kind === 'write' && decision.own && !decision.cell.live);
@@ -348,7 +353,7 @@ describe('the decision of a proposer', () => {
   });
 
   it('a collect writes a tombstone for a key that is not live, and is abandoned for a live key', () => {
-    const collect: Deciding = { ...put(), kind: 'collect' };
+    const collect: DecisionInput = { ...put(), kind: 'collect' };
     assert.equal(decide(collect, [promised(NOTHING_HELD), promised(NOTHING_HELD)], config).kind, 'write');
     const x = cellOf('x', ballot(3));
     assert.deepEqual(decide(collect, [promised(classic(3, x)), promised(NOTHING_HELD)], config), {

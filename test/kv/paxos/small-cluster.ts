@@ -91,8 +91,8 @@ export class SmallCluster {
   }
 
   /** Delivers the oldest matching message. Returns false if no message matches. */
-  deliverOne(fits: (m: InFlight) => boolean = () => true): boolean {
-    const at = this.inFlight.findIndex(fits);
+  deliverOne(matches: (m: InFlight) => boolean = () => true): boolean {
+    const at = this.inFlight.findIndex(matches);
     if (at < 0) return false;
     const [m] = this.inFlight.splice(at, 1) as [InFlight];
     if (m.isReply) {
@@ -108,12 +108,12 @@ export class SmallCluster {
     return true;
   }
 
-  deliverAll(fits: (m: InFlight) => boolean = () => true): void {
-    while (this.deliverOne(fits));
+  deliverAll(matches: (m: InFlight) => boolean = () => true): void {
+    while (this.deliverOne(matches));
   }
 
-  drop(fits: (m: InFlight) => boolean): void {
-    this.inFlight = this.inFlight.filter((m) => !fits(m));
+  drop(matches: (m: InFlight) => boolean): void {
+    this.inFlight = this.inFlight.filter((m) => !matches(m));
   }
 
   /** Advances time for one proposer, which ends its backoffs and its waits for slow members. */

@@ -9,7 +9,14 @@ import { createAcceptor, stepAcceptor, type Acceptor } from '../../../kv/paxos/a
 import { makeCell, TOMBSTONE } from '../../../kv/paxos/change.ts';
 import type { Ballot, Config, Member, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import { createChange, createCollect, type Operation } from '../../../kv/paxos/operation.ts';
-import { adopt, hasMember, mayVote, merge, selectSources, type SourceState } from '../../../kv/paxos/transfer.ts';
+import {
+  adopt,
+  hasMember,
+  mayVote,
+  applyTransfer,
+  selectSources,
+  type SourceState,
+} from '../../../kv/paxos/transfer.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { append, configOf, SmallCluster, type InFlight } from './small-cluster.ts';
 
@@ -19,7 +26,7 @@ const remove = (id: string): Step => ({ kind: 'remove', id });
 const after = (...steps: Step[]): ClusterConfig => steps.reduce(nextConfig, configOf(3));
 const forced = (count: number): ClusterConfig => forcedConfig(configOf(3), configOf(count).members, 0);
 const ballot = (round: number): Ballot => ({ epoch: 1, round, proposer: 1 });
-const stateOf = ({ floor, keys }: Acceptor): SourceState => ({ floor, entries: [...keys] });
+const stateOf = ({ lowWater, keys }: Acceptor): SourceState => ({ lowWater, entries: [...keys] });
 
 /**
  * Creates a member of the first configuration that has accepted each key in the given round, with that round as its
@@ -89,22 +96,22 @@ describe('a state transfer', () => {
   it('takes the highest acceptance of each key and the highest low-water mark, and returns the keys that changed', () => {
     const own = holding({ kept: 5, older: 1 });
     const sources = [holding({ kept: 4, older: 2, missing: 7 }), holding({ older: 3 })].map(stateOf);
-    const changed = merge(own, after(remove('r2')), [...sources, { floor: ballot(6), entries: [] }]);
+    const changed = applyTransfer(own, after(remove('r2')), [...sources, { lowWater: ballot(6), entries: [] }]);
     assert.deepEqual(valuesOf(own), { kept: 5, older: 3, missing: 7 });
-    assert.deepEqual([own.floor, own.clock, own.keys.get('older')?.acceptedEpoch], [ballot(6), 7, 0]);
+    assert.deepEqual([own.lowWater, own.clock, own.keys.get('older')?.acceptedEpoch], [ballot(6), 7, 0]);
     assert.deepEqual(changed.sort(), ['kept', 'missing', 'older']);
-    assert.deepEqual(merge(own, after(remove('r2')), sources), []);
+    assert.deepEqual(applyTransfer(own, after(remove('r2')), sources), []);
   });
 
   it('takes a fast value only if all sources hold it', () => {
     const own = holding({});
-    merge(own, after(REPLACE), [holding({ all: 1, one: 2 }, true), holding({ all: 1 }, true)].map(stateOf));
+    applyTransfer(own, after(REPLACE), [holding({ all: 1, one: 2 }, true), holding({ all: 1 }, true)].map(stateOf));
     assert.deepEqual(valuesOf(own), { all: 1 });
   });
 
   it('leaves all members of a forced configuration with the highest fast value that one of them holds', () => {
     const members = [holding({ both: 1, one: 2 }, true), holding({ both: 3 }, true)];
-    for (const member of members) merge(member, forced(2), members.map(stateOf));
+    for (const member of members) applyTransfer(member, forced(2), members.map(stateOf));
     for (const member of members) assert.deepEqual(valuesOf(member), { both: 3, one: 2 });
   });
 });
@@ -114,14 +121,14 @@ describe('the retry of a change after a state transfer', () => {
     const { acceptors, proposers } = cluster;
     const sources = acceptors.filter(({ me }) => hasMember(config, me.id)).map(stateOf);
     for (const acceptor of acceptors) {
-      merge(acceptor, config, sources);
+      applyTransfer(acceptor, config, sources);
       adopt(acceptor, config, config.epoch);
     }
     cluster.config = config;
     for (const proposer of proposers) Object.assign(proposer, { config, connected: (1 << config.members.length) - 1 });
   }
 
-  function deliverBut(cluster: SmallCluster, isLost: (one: InFlight) => boolean): void {
+  function deliverExcept(cluster: SmallCluster, isLost: (one: InFlight) => boolean): void {
     cluster.deliverAll((one) => !isLost(one));
     cluster.drop(isLost);
   }
@@ -129,7 +136,7 @@ describe('the retry of a change after a state transfer', () => {
   /** Starts a change that the given members accept. Its proposer receives none of their replies. */
   function unanswered(cluster: SmallCluster, accepting: readonly number[]): Operation {
     const change = cluster.start(2, append('a'));
-    deliverBut(
+    deliverExcept(
       cluster,
       ({ message: { kind }, member }) => kind === 'accepted' || (kind === 'accept' && !accepting.includes(member)),
     );
@@ -140,7 +147,7 @@ describe('the retry of a change after a state transfer', () => {
     const erase = createChange(key, () => ({ draft: TOMBSTONE, result: null }));
     cluster.finish(1, erase);
     cluster.start(1, createCollect(key));
-    deliverBut(cluster, ({ message, member }) => message.kind === 'purge' && member === unaware);
+    deliverExcept(cluster, ({ message, member }) => message.kind === 'purge' && member === unaware);
   }
 
   it('is not applied again when the members that purged the key have been removed', () => {

@@ -12,7 +12,7 @@ import {
 } from '../../../kv/storage/data-directory.ts';
 import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
 import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
-import { openFolder, realEnv } from '../../../runtime/internal.ts';
+import { openDirectory, realEnv } from '../../../runtime/internal.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { mountDrive, skipWithoutDrives } from '../../kit/machine.ts';
 import { unlessSoak } from '../../kit/soak.ts';
@@ -29,7 +29,7 @@ async function usedDirectory(t: TestContext): Promise<string> {
   const path = join(temporaryDirectory(t), 'n1');
   const directory = await DataDirectory.open(path, realEnv);
   await directory.save(HARD);
-  await (await directory.tableFiles(1).folder.create('1.wal-1')).close();
+  await (await directory.tableFiles(1).directory.create('1.wal-1')).close();
   await directory.close();
   return path;
 }
@@ -65,7 +65,7 @@ test('nothing is saved to the empty mount point of a directory that has been unm
 
 test('a write to an open log fails after the file at its path has been replaced', async (t) => {
   const path = temporaryDirectory(t);
-  const log = await openFolder(path, () => 0).create('log', true);
+  const log = await openDirectory(path, () => 0).create('log', true);
   t.after(() => log.close());
   await rename(join(path, 'log'), join(path, 'moved'));
   await writeFile(join(path, 'log'), '');
@@ -84,9 +84,9 @@ test(
     const drive = mountDrive('16M');
     t.after(() => drive.remove());
     drive.freeze();
-    await assert.rejects(load(drive.folder), { code: 'state_unusable' });
+    await assert.rejects(load(drive.directory), { code: 'state_unusable' });
     drive.thaw();
-    assert.equal(await load(drive.folder), null);
+    assert.equal(await load(drive.directory), null);
   },
 );
 

@@ -10,7 +10,7 @@ import { DirectoryInUse, followHolder, lockDirectory } from '../../../kv/storage
 import { io } from '../../../runtime/io/io.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { createFifo } from '../../kit/fifo.ts';
-import { OWN_PIDS, skipWithoutPidNamespaces } from '../../kit/machine.ts';
+import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/machine.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 
@@ -76,7 +76,7 @@ test("a killed process releases the lock, and the application's files stay", asy
 
 test('the lock holds between containers', { skip: skipWithoutPidNamespaces() }, async (t) => {
   const directory = temporaryDirectory(t);
-  const program = await holdElsewhere(t, directory, OWN_PIDS);
+  const program = await holdElsewhere(t, directory, IN_PID_NAMESPACE);
   await assert.rejects(lockDirectory(directory), DirectoryInUse);
   program.kill();
   await assertFree(directory);

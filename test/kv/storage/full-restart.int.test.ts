@@ -59,13 +59,13 @@ test('acknowledged keys survive when all members are killed at once, repeatedly'
 
 test('acknowledged keys survive when a real drive loses power', { skip: skipWithoutDrives() }, async (t) => {
   const drive = mountDrive('128m');
-  const cluster = await ClusterProgram.create({}, {}, drive.folder);
+  const cluster = await ClusterProgram.create({}, {}, drive.directory);
   t.after(() => cluster.end().finally(() => drive.remove()));
   const keys: string[] = [];
   for (const round of ['first', 'second']) {
     keys.push(...(await putUntilKilled(await startAll(cluster), round, 200)));
     // This is the negative control: a file that was not synced must be lost.
-    const unsynced = join(drive.folder, round);
+    const unsynced = join(drive.directory, round);
     writeFileSync(unsynced, '');
     drive.losePower();
     assert.equal(existsSync(unsynced), false);
@@ -75,14 +75,14 @@ test('acknowledged keys survive when a real drive loses power', { skip: skipWith
 
 test('acknowledged keys survive a failed sync, a restart and a reboot', { skip: skipWithoutDrives() }, async (t) => {
   const drive = mountThinDrive();
-  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, drive.folder);
+  const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, drive.directory);
   t.after(() => cluster.end().finally(() => drive.remove()));
   let node = await startReady(cluster);
   assert.ok(await put(node, 'before'));
   drive.exhaust();
   assert.equal(await put(node, 'large', 'x'.repeat(100_000)), false);
   await node.kill();
-  drive.giveRoom();
+  drive.freeSpace();
   node = await startReady(cluster);
   assert.ok(await put(node, 'after'));
   await node.stop();
@@ -95,10 +95,10 @@ test(
   { skip: skipWithoutMounts() },
   async (t) => {
     const disk = mountDisk('2m');
-    const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.folder);
+    const cluster = await ClusterProgram.create({ clusterSize: 1 }, {}, disk.directory);
     t.after(() => cluster.end().finally(() => disk.remove()));
     const node = await startReady(cluster);
-    const filler = join(disk.folder, 'filler');
+    const filler = join(disk.directory, 'filler');
     assert.throws(() => writeFileSync(filler, Buffer.alloc(2 ** 22)), { code: 'ENOSPC' });
     const keys: string[] = [];
     for (let i = 0; await put(node, `k${i}`); i++) keys.push(`k${i}`);

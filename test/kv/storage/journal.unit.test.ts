@@ -1,7 +1,7 @@
 /** Tests group commit, compaction, and how the log closes after an error. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hasCode, type Folder } from '../../../runtime/index.ts';
+import { hasCode, type Directory } from '../../../runtime/index.ts';
 import { until } from '../../kit/wait.ts';
 import { StoredMember } from './stored-member.ts';
 
@@ -80,10 +80,10 @@ test('a disk that fills up at any point is reported once, and no file stays open
 test('a write that hangs fails the log, is never acknowledged, and delays the close', async () => {
   let resume = (): void => undefined;
   const resumed = new Promise<void>((resolve) => (resume = resolve));
-  const wrap = (folder: Folder): Folder => ({
-    ...folder,
+  const wrap = (directory: Directory): Directory => ({
+    ...directory,
     async create(name, isLog) {
-      const file = await folder.create(name);
+      const file = await directory.create(name);
       return isLog === true ? { ...file, sync: () => resumed } : file;
     },
   });

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { hasCode, type Folder, type WritableFile } from '../../../runtime/index.ts';
+import { hasCode, type Directory, type WritableFile } from '../../../runtime/index.ts';
 import { times } from '../../kit/soak.ts';
 import { StoredMember, type MemberOptions } from './stored-member.ts';
 
@@ -33,13 +33,13 @@ class Run {
   async crashRepeatedly(): Promise<void> {
     const { disk, random } = this.#member;
     disk.failure = 0.02;
-    disk.endLife();
+    disk.endIncarnation();
     while (this.#crashes < CRASHES) {
       await Promise.race([this.#live(), this.#member.pause(random.pick([40, 300]))]);
       this.#crashes += 1;
       for (const name of disk.names()) if (name.includes('checkpoint')) this.counts.checkpoints.add(name);
       if (random.chance(0.6)) disk.powerLoss();
-      else disk.endLife();
+      else disk.endIncarnation();
     }
   }
 
@@ -81,10 +81,10 @@ class Run {
   #check(isAlive: () => boolean): void {
     this.counts.recoveries += 1;
     for (const bucket of BUCKETS) {
-      const { floor, clock } = this.#member.table(bucket).acceptor;
+      const { lowWater, clock } = this.#member.table(bucket).acceptor;
       for (const key of KEYS) {
         const [versions, value] = [this.#versionsOf(bucket, key), this.#member.get(bucket, key)];
-        const reached = value === undefined ? floor.round : clock;
+        const reached = value === undefined ? lowWater.round : clock;
         const found = versions.findLast((one) => one.value === value && one.round <= reached);
         assert.ok(found, `${bucket}/${key} is ${String(value)}, expected one of ${JSON.stringify(versions)}`);
         // A read may report what the recovery has found, even if its write was never acknowledged.
@@ -124,21 +124,21 @@ test('nothing that was acknowledged is lost to power losses, kills and failed sy
   }
 });
 
-function withSync(kind: string, sync: (file: WritableFile) => Promise<void>): (folder: Folder) => Folder {
-  return (folder) => ({
-    ...folder,
+function withSync(kind: string, sync: (file: WritableFile) => Promise<void>): (directory: Directory) => Directory {
+  return (directory) => ({
+    ...directory,
     async create(name) {
-      const file = await folder.create(name);
+      const file = await directory.create(name);
       return name.includes(kind) ? { ...file, sync: () => sync(file) } : file;
     },
   });
 }
 
-const CONTROLS: Record<string, (folder: Folder) => Folder> = {
+const CONTROLS: Record<string, (directory: Directory) => Directory> = {
   'the log is not synced': withSync('wal', () => Promise.resolve()),
   'checkpoints are not synced': withSync('checkpoint', () => Promise.resolve()),
   'a failed sync is retried': withSync('wal', (file) => file.sync().catch(() => file.sync())),
-  'the directory is not synced': (folder) => ({ ...folder, sync: () => Promise.resolve() }),
+  'the directory is not synced': (directory) => ({ ...directory, sync: () => Promise.resolve() }),
 };
 
 for (const [mistake, wrap] of Object.entries(CONTROLS)) {

@@ -33,7 +33,7 @@ const DAMAGES: Record<string, (disk: FaultyDisk, name: string) => unknown> = {
   'is missing': remove,
   'is empty': (disk, name) => disk.cut(name, 0),
   'has lost its second half': (disk, name) => disk.cut(name, disk.sizeOf(name) >> 1),
-  'has a flipped bit near its start': (disk, name) => disk.rot(name, 30),
+  'has a flipped bit near its start': (disk, name) => disk.flipBit(name, 30),
 };
 
 for (const name of ['1.manifest', CHECKPOINT, EARLIER_LOG, LAST_LOG]) {
@@ -97,7 +97,7 @@ for (const source of ['the log', 'a checkpoint']) {
     member.purge('bucket', 'purged');
     const contents = (): unknown => {
       const { acceptor } = member.table('bucket');
-      return [new Map(acceptor.keys), acceptor.floor, acceptor.clock];
+      return [new Map(acceptor.keys), acceptor.lowWater, acceptor.clock];
     };
     const before = contents();
     if (source === 'a checkpoint') await compact(member);

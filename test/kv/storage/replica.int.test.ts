@@ -5,7 +5,7 @@ import type { Quorate } from '../../../kv/index.ts';
 import type { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { reasonCodes } from '../../kit/log.ts';
 import { until } from '../../kit/wait.ts';
-import { settled, withInside, type InsideCluster } from '../kit/cluster-inside.ts';
+import { settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
 import { paxosKvOf } from '../kit/bound.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => i);
@@ -34,7 +34,7 @@ const FAULTS: Record<string, (disk: FaultyDisk, isOn: boolean) => unknown> = {
 
 for (const [what, setFault] of Object.entries(FAULTS)) {
   test(`a member whose disk ${what} stops voting, reports disk_failed and recovers in the same epoch`, () =>
-    withInside(async (cluster) => {
+    withCluster(async (cluster) => {
       const [n1, n2, n3] = (await cluster.startSettled(1, 2, 3)) as Three;
       const epoch = n1.status?.configuration?.epoch;
       setFault(cluster.disk('/n1/buckets'), true);
@@ -52,14 +52,14 @@ for (const [what, setFault] of Object.entries(FAULTS)) {
     }));
 }
 
-function corruptLog(cluster: InsideCluster, number: number): FaultyDisk {
+function corruptLog(cluster: InProcessCluster, number: number): FaultyDisk {
   const disk = cluster.disk(`/n${number}/buckets`);
-  disk.rot('1.wal-1', 30);
+  disk.flipBit('1.wal-1', 30);
   return disk;
 }
 
 test('a damaged member forms no quorum with a stale one, and keeps its files until its transfer is complete', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [n1, n2, n3] = (await cluster.startSettled(1, 2, 3)) as Three;
     await cluster.crash(n3);
     await putAll(n1);
@@ -88,7 +88,7 @@ test('a damaged member forms no quorum with a stale one, and keeps its files unt
   }));
 
 test('the only member refuses to start with damaged files, and has all keys when they are restored', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const start = (): Promise<Quorate> => cluster.start(1, { clusterSize: 1 });
     const node = await start();
     await putAll(node);

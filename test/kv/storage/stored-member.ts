@@ -12,7 +12,7 @@ import type { Table } from '../../../kv/storage/table.ts';
 import { POLL_MS } from '../../../kv/storage/timeout.ts';
 import { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
-import type { Env, Folder } from '../../../runtime/index.ts';
+import type { Env, Directory } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 
 const me = { id: 'id', name: 'n1@host' };
@@ -21,7 +21,7 @@ export interface MemberOptions {
   readonly seed?: number;
   readonly wasteBytesMin?: number;
   /** Wraps the directory that the storage uses, for example to inject a fault. */
-  readonly wrap?: (folder: Folder) => Folder;
+  readonly wrap?: (directory: Directory) => Directory;
 }
 
 export class StoredMember {
@@ -80,7 +80,7 @@ export class StoredMember {
   set(bucket: string, key: string, value: string): Ballot {
     const [table, ballot] = [this.table(bucket), this.#nextBallot()];
     const cell = makeCell({ live: true, value, bind: null }, null, ballot);
-    const ballots = { promised: ballot, acceptedAt: ballot, floorBefore: ZERO };
+    const ballots = { promised: ballot, acceptedAt: ballot, lowWaterBefore: ZERO };
     const entry: Entry = { ...ballots, cell, fast: false, chosen: false, acceptedEpoch: 1, seen: null };
     table.acceptor.keys.set(key, entry);
     table.acceptor.clock = ballot.round;
@@ -89,10 +89,10 @@ export class StoredMember {
   }
 
   purge(bucket: string, key: string): void {
-    const [table, floor] = [this.table(bucket), this.#nextBallot()];
+    const [table, lowWater] = [this.table(bucket), this.#nextBallot()];
     table.acceptor.keys.delete(key);
-    Object.assign(table.acceptor, { floor, clock: floor.round });
-    this.storage.record(table, { kind: 'purged', key, floor });
+    Object.assign(table.acceptor, { lowWater, clock: lowWater.round });
+    this.storage.record(table, { kind: 'purged', key, lowWater });
   }
 
   destroy(bucket: string): void {
@@ -114,7 +114,7 @@ export class StoredMember {
   }
 
   async #open(open: typeof Storage.recover): Promise<void> {
-    const { wasteBytesMin = 2 ** 30, wrap = (folder) => folder } = this.#options;
+    const { wasteBytesMin = 2 ** 30, wrap = (directory) => directory } = this.#options;
     const files = new TableFiles(wrap(this.disk.open(() => this.pause(2))), 1);
     this.storage = await open({
       me,

@@ -4,17 +4,17 @@ import { describe, mock, test } from 'node:test';
 import { CASPaxos, kv, PaxosKV, Paxtor, withLock, type Hold, type StoreError } from '../../../kv/index.ts';
 import { localBucket } from '../../../kv/bucket/context.ts';
 import type { LockHold } from '../../../kv/coordination/locks/hold.ts';
-import { isForgettable } from '../../../kv/paxos/change.ts';
+import { isPurgeable } from '../../../kv/paxos/change.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 import { eventually } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
 const cluster = new ThreeNodes({ leaseMs: 60_000 });
-const { on, newKey, going } = cluster;
+const { on, newKey, withPath: going } = cluster;
 
 function fails(code: string): (error: unknown) => boolean {
   return (error) => hasCode(error, code) && (error as StoreError).outcome === 'not-applied';
@@ -72,48 +72,48 @@ for (const way of ['here', 'elsewhere'] as const) {
   describe(`a holder that resumes after a pause (${way})`, () => {
     for (const [name, write] of Object.entries(writes)) {
       test(`is fenced in ${name}, but only with the option holding`, async () => {
-        const [guarded, bare] = [newKey(), newKey()];
+        const [guarded, unfenced] = [newKey(), newKey()];
         await going(way, () =>
           whilePaused(
             async (holding) => {
               await kv.set(guarded, 'next', { holding });
-              await kv.set(bare, 'next', { holding });
+              await kv.set(unfenced, 'next', { holding });
             },
             async (holding) => {
               await assert.rejects(write(guarded, holding), fails('fenced'));
-              await write(bare);
+              await write(unfenced);
             },
           ),
         );
         assert.equal(await kv.get(guarded), 'next');
-        if (name !== 'touch') assert.notEqual(await kv.get(bare), 'next');
+        if (name !== 'touch') assert.notEqual(await kv.get(unfenced), 'next');
       });
     }
 
     test('is refused after its successor has fenced a key without writing it, even if the key does not exist', async () => {
-      const [there, fresh] = [newKey(), newKey()];
-      await kv.set(there, 'before');
+      const [existing, fresh] = [newKey(), newKey()];
+      await kv.set(existing, 'before');
       await going(way, () =>
         whilePaused(
           async (next) => {
-            await next.fence(there);
+            await next.fence(existing);
             await next.fence(fresh);
           },
           async (holding) => {
-            for (const key of [there, fresh]) {
+            for (const key of [existing, fresh]) {
               await assert.rejects(kv.set(key, 'late', { holding }), fails('fenced'));
               await assert.rejects(holding.fence(key), fails('fenced'));
             }
             assert.equal(await kv.update(fresh, () => null, { holding }), null, 'the update writes nothing');
             const put = await PaxosKV.put(fresh, 'late', { holding });
-            assertAnswer(put, { ok: false, error: 'fenced', outcome: 'not-applied' });
+            assertResult(put, { ok: false, error: 'fenced', outcome: 'not-applied' });
           },
         ),
       );
-      assert.equal(await kv.get(there), 'before');
-      assertAnswer(await PaxosKV.get(fresh), NOT_FOUND);
+      assert.equal(await kv.get(existing), 'before');
+      assertResult(await PaxosKV.get(fresh), NOT_FOUND);
       assert.ok(!(await PaxosKV.keys()).includes(fresh));
-      assertAnswer(await PaxosKV.put(fresh, 'anybody'), { ok: true, value: 'anybody' });
+      assertResult(await PaxosKV.put(fresh, 'anybody'), { ok: true, value: 'anybody' });
     });
   });
 }
@@ -149,7 +149,7 @@ test('a key keeps its fencing record after a deletion or the end of its lifetime
           ({ node }) =>
             localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core.keys.get(canonicalKey(key))?.cell ?? null,
         );
-        assert.ok(cells.some((cell) => !isForgettable(cell)));
+        assert.ok(cells.some((cell) => !isPurgeable(cell)));
       }
     },
   );
@@ -159,11 +159,11 @@ test('a write-once value is changed neither by fence nor by a late holder', asyn
   const key = newKey();
   await whilePaused(
     async (holding) => {
-      assertAnswer(await PaxosKV.put(key, 'next', { holding }), { ok: true, value: 'next' });
+      assertResult(await PaxosKV.put(key, 'next', { holding }), { ok: true, value: 'next' });
       await holding.fence(key);
     },
     async (holding) => {
-      assertAnswer(await PaxosKV.put(key, 'late', { holding }), { ok: true, value: 'next' });
+      assertResult(await PaxosKV.put(key, 'late', { holding }), { ok: true, value: 'next' });
       await assert.rejects(kv.set(key, 'late', { holding }), fails('write_once'));
     },
   );
@@ -190,7 +190,7 @@ test('a released, shared or invalid hold is refused', async () => {
   await assert.rejects(kv.set(key, 1, { holding: over }), fails('lock_lost'));
   await assert.rejects(kv.delete(key, { holding: over }), fails('lock_lost'));
   await assert.rejects(over.fence(key), fails('lock_lost'));
-  assertAnswer(await PaxosKV.put(key, 1, { holding: over }), { ok: false, error: 'lock_lost', outcome: 'not-applied' });
+  assertResult(await PaxosKV.put(key, 1, { holding: over }), { ok: false, error: 'lock_lost', outcome: 'not-applied' });
   await on(1, async () => {
     const own = await Paxtor.lock(key);
     await using _other = await Paxtor.lock(key);
@@ -202,11 +202,11 @@ test('a released, shared or invalid hold is refused', async () => {
       withLock(newKey(), options, async (holding) => {
         await assert.rejects(kv.set(key, 1, { holding }), /must be an exclusive lock/);
         await assert.rejects(holding.fence(key), /must be an exclusive lock/);
-        assertAnswer(await PaxosKV.put(key, 1, { holding }), { ok: false, error: 'invalid_value' });
+        assertResult(await PaxosKV.put(key, 1, { holding }), { ok: false, error: 'invalid_value' });
       }),
     );
   }
   for (const holding of [null, 'lock', {}, { token: 'x' }] as unknown as Hold[])
     await assert.rejects(kv.set(key, 1, { holding }), fails('invalid_value'));
-  assertAnswer(await PaxosKV.get(key), NOT_FOUND);
+  assertResult(await PaxosKV.get(key), NOT_FOUND);
 });

@@ -10,13 +10,13 @@ import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { eventually, settled } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 const cluster = new ThreeNodes();
 const { on, newKey } = cluster;
 
-async function gone(key: unknown): Promise<void> {
+async function untilErased(key: unknown): Promise<void> {
   for (const number of [1, 2, 3]) {
     let last: unknown;
     await eventually(
@@ -30,7 +30,7 @@ async function gone(key: unknown): Promise<void> {
 }
 
 async function put(key: unknown, value: unknown, options: PutOptions): Promise<void> {
-  assertAnswer(await PaxosKV.put(key, value, options), { ok: true, value });
+  assertResult(await PaxosKV.put(key, value, options), { ok: true, value });
 }
 
 test('the first of several concurrent puts wins, and every caller gets its value', async () => {
@@ -76,7 +76,7 @@ test('a byte array is a different key from the string that it encodes, and is li
   const bytes = new TextEncoder().encode(text);
   await put(text, 'text', {});
   await put(bytes, 'bytes', {});
-  assertAnswer(await on(2, () => PaxosKV.get(bytes)), { ok: true, value: 'bytes' });
+  assertResult(await on(2, () => PaxosKV.get(bytes)), { ok: true, value: 'bytes' });
   const keys = await PaxosKV.keys();
   assert.ok(
     keys.includes(text) && keys.some((key) => key instanceof Uint8Array && bytes.every((b, i) => key[i] === b)),
@@ -94,23 +94,23 @@ test('keys accepts the name of a bucket in place of the options', async () => {
 test('a key that is bound to self() is deleted when that process exits', async () => {
   const key = newKey();
   await run(async () => {
-    assertAnswer(await PaxosKV.put(key, 1, { pid: currentProcess() }), { ok: true, value: 1 });
+    assertResult(await PaxosKV.put(key, 1, { pid: currentProcess() }), { ok: true, value: 1 });
     const owner = await PaxosKV.pid(key);
     assert.ok(owner.ok && currentProcess().pid.equals(owner.value));
   });
-  await gone(key);
+  await untilErased(key);
 });
 
 test('a get of a missing key returns not_found, or the default if one is given', async () => {
-  assertAnswer(await PaxosKV.get(newKey()), NOT_FOUND);
-  assertAnswer(await PaxosKV.get(newKey(), { default: undefined }), { ok: true, value: undefined });
+  assertResult(await PaxosKV.get(newKey()), NOT_FOUND);
+  assertResult(await PaxosKV.get(newKey(), { default: undefined }), { ok: true, value: undefined });
 });
 
 test('an invalid key, value or option returns invalid_value with its path, and nothing is stored', async () => {
   const key = newKey();
   const refused = async (path: string, call: Promise<unknown>): Promise<void> => {
     const { ok, error, path: found } = (await call) as { ok: boolean; error: string; path: string };
-    assertAnswer({ ok, error, found }, { ok: false, error: 'invalid_value', found: path });
+    assertResult({ ok, error, found }, { ok: false, error: 'invalid_value', found: path });
   };
   await refused('value.users[1].socket', PaxosKV.put(key, { users: [1, { socket: () => 1 }] }));
   await refused('key', PaxosKV.put(Symbol('no'), 1));
@@ -135,11 +135,11 @@ test('an invalid key, value or option returns invalid_value with its path, and n
   assert.match((inSeconds as { message: string }).message, /was in 1970: is it a duration, or is it in seconds\?/);
   const { message } = (await PaxosKV.put(key, { users: [() => 1] })) as { message: string };
   assert.match(message, /a function at value\.users\[0\]/, 'the message names the same place');
-  assertAnswer(await PaxosKV.get(key), NOT_FOUND);
+  assertResult(await PaxosKV.get(key), NOT_FOUND);
 });
 
 test('a put to a bucket that does not run on this node returns no_bucket', async () => {
-  assertAnswer(await PaxosKV.put(newKey(), 1, { bucket: 'Elsewhere' }), { ok: false, error: 'no_bucket' });
+  assertResult(await PaxosKV.put(newKey(), 1, { bucket: 'Elsewhere' }), { ok: false, error: 'no_bucket' });
 });
 
 test('a key is erased when the process that it is bound to exits, and can then be put again', async () => {
@@ -149,11 +149,11 @@ test('a key is erased when the process that it is bound to exits, and can then b
   await put(key, 'first', { pid });
   const found = await on(3, () => PaxosKV.pid(key));
   assert.ok(found.ok && pid.equals(found.value));
-  assertAnswer(await PaxosKV.node(key), NOT_FOUND, 'it is not bound to a node');
+  assertResult(await PaxosKV.node(key), NOT_FOUND, 'it is not bound to a node');
   owner.send(pid, 'end');
-  await gone(key);
+  await untilErased(key);
   await put(key, 'second', {});
-  assertAnswer(await on(2, () => PaxosKV.get(key)), { ok: true, value: 'second' });
+  assertResult(await on(2, () => PaxosKV.get(key)), { ok: true, value: 'second' });
 });
 
 test('a put that is bound to a dead process succeeds, and the key is erased at once', async () => {
@@ -162,7 +162,7 @@ test('a put that is bound to a dead process succeeds, and the key is erased at o
   const pid = node.spawn(() => undefined);
   await eventually(() => !node.isAlive(pid));
   await put(key, 'short', { pid });
-  await gone(key);
+  await untilErased(key);
 });
 
 test('a key expires at the time given by until', async () => {
@@ -170,9 +170,9 @@ test('a key expires at the time given by until', async () => {
   const until = PaxosKV.now() + 400;
   await put(key, 1, { until });
   await put(past, 1, { until: PaxosKV.now() - 1000 });
-  assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
-  await gone(past);
-  await gone(key);
+  assertResult(await PaxosKV.get(key), { ok: true, value: 1 });
+  await untilErased(past);
+  await untilErased(key);
   assert.ok(PaxosKV.now() >= until, 'the key expired too early');
 });
 
@@ -184,16 +184,16 @@ test('erasing a key also erases the keys that are bound to it, recursively', asy
   await put(child, 2, { key: parent });
   await put(grandchild, 3, { key: child });
   node.send(pid, 'end');
-  for (const key of [parent, child, grandchild]) await gone(key);
+  for (const key of [parent, child, grandchild]) await untilErased(key);
   await put(child, 4, { key: newKey() });
-  await gone(child);
+  await untilErased(child);
 });
 
 test('a key that is bound to a node exists while that node is connected', async () => {
   const key = newKey();
   await put(key, 1, { node: nameAtom(cluster.name(3)) });
-  assertAnswer(await PaxosKV.node(key), { ok: true, value: cluster.name(3) });
-  assertAnswer(await on(3, () => PaxosKV.get(key)), { ok: true, value: 1 });
+  assertResult(await PaxosKV.node(key), { ok: true, value: cluster.name(3) });
+  assertResult(await on(3, () => PaxosKV.get(key)), { ok: true, value: 1 });
 });
 
 test('one broken connection erases no key, because an erasure needs the observations of a majority', async () => {
@@ -212,16 +212,16 @@ test('one broken connection erases no key, because an erasure needs the observat
   // This is longer than node 1 waits before it tries to erase the key.
   const end = performance.now() + 400;
   while (performance.now() < end) {
-    for (const n of [1, 2, 3]) assertAnswer(await on(n, () => PaxosKV.get(key)), { ok: true, value: 'stays' });
+    for (const n of [1, 2, 3]) assertResult(await on(n, () => PaxosKV.get(key)), { ok: true, value: 'stays' });
   }
   b.node.send(pid, 'end');
-  await gone(key);
+  await untilErased(key);
 });
 
 test('a put that is bound to an absent node succeeds, and the key is erased at once', async () => {
   const key = newKey();
   await put(key, 1, { node: 'ghost@127.0.0.1' });
-  await gone(key);
+  await untilErased(key);
 });
 
 test('a key with several lifetimes is erased when the first of them ends', async () => {
@@ -230,14 +230,14 @@ test('a key with several lifetimes is erased when the first of them ends', async
   const pid = node.spawn(async (self) => void (await self.receive()));
   await put(key, 1, { pid, until: PaxosKV.now() + 3_600_000, node: nameAtom(cluster.name(2)) });
   node.send(pid, 'end');
-  await gone(key);
+  await untilErased(key);
 });
 
 test('keys lists each live key once, and omits erased keys', async () => {
   const [kept, lost] = [tuple(atom('kept'), 1), newKey()];
   await put(kept, 1, {});
   await put(lost, 1, { until: PaxosKV.now() });
-  await gone(lost);
+  await untilErased(lost);
   const keys = await on(2, () => PaxosKV.keys());
   assert.equal(keys.filter((key) => JSON.stringify(key) === JSON.stringify(kept)).length, 1);
   assert.ok(!keys.includes(lost));

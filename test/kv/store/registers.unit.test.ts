@@ -12,13 +12,13 @@ import { hasCode } from '../../../runtime/errors.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { eventually, InsideCluster } from '../kit/cluster-inside.ts';
+import { eventually, InProcessCluster } from '../kit/cluster-inside.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
-import { assertAnswer } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/answers.ts';
 import { readVersioned, VersionConflict, writeVersioned } from '../../kit/versioned.ts';
 
 const cluster = new ThreeNodes();
-const { on, newKey, going } = cluster;
+const { on, newKey, withPath: going } = cluster;
 const ways: readonly ('here' | 'elsewhere')[] = ['here', 'elsewhere'];
 
 const add = (value: number | null): number => (value ?? 0) + 1;
@@ -37,7 +37,7 @@ for (const way of ways) {
       assert.deepEqual(double, 'now 2');
       assert.deepEqual(await on(3, () => CASPaxos.changeQuery(key, same, same)), 2);
     });
-    assertAnswer(await PaxosKV.get(key), { ok: true, value: 2 });
+    assertResult(await PaxosKV.get(key), { ok: true, value: 2 });
   });
 
   test(`concurrent changes on all nodes are each applied once and return their own results (${way})`, async () => {
@@ -47,16 +47,16 @@ for (const way of ways) {
         Array.from({ length: 30 }, (_, i) => on(1 + (i % 3), () => CASPaxos.changeQuery<number>(key, add, same))),
       ),
     );
-    const told = results.flatMap((r) => (r.status === 'fulfilled' ? [r.value] : []));
+    const confirmed = results.flatMap((r) => (r.status === 'fulfilled' ? [r.value] : []));
     const unknown = results.filter((r) => r.status === 'rejected' && hasCode(r.reason, 'unknown')).length;
-    assert.equal(new Set(told).size, told.length, 'two changes returned the same result');
-    assert.equal(told.length + unknown, 30);
+    assert.equal(new Set(confirmed).size, confirmed.length, 'two changes returned the same result');
+    assert.equal(confirmed.length + unknown, 30);
     const last = await PaxosKV.get<number>(key);
     assert.ok(
-      last.ok && last.value >= told.length && last.value <= 30,
-      `${told.length} changes were confirmed, but the key is ${JSON.stringify(last)}`,
+      last.ok && last.value >= confirmed.length && last.value <= 30,
+      `${confirmed.length} changes were confirmed, but the key is ${JSON.stringify(last)}`,
     );
-    assert.ok(told.length >= 10, `${unknown} changes had an unknown outcome`);
+    assert.ok(confirmed.length >= 10, `${unknown} changes had an unknown outcome`);
   });
 
   test(`changes are applied at most once while proposers are killed (${way})`, async () => {
@@ -85,10 +85,10 @@ for (const way of ways) {
       isOver = true;
       await Promise.all(clients);
     });
-    const told = results.filter((one) => one !== 'unknown');
-    assert.equal(new Set(told).size, told.length, 'two changes returned the same result');
+    const confirmed = results.filter((one) => one !== 'unknown');
+    assert.equal(new Set(confirmed).size, confirmed.length, 'two changes returned the same result');
     const last = await PaxosKV.get<number>(key);
-    assert.ok(last.ok && last.value >= told.length && last.value <= results.length);
+    assert.ok(last.ok && last.value >= confirmed.length && last.value <= results.length);
   });
 
   test(`an error from a change function is rethrown unchanged, and nothing is written (${way})`, async () => {
@@ -102,8 +102,8 @@ for (const way of ways) {
       await assert.rejects(CASPaxos.changeQuery(key, refuse, same), (error) => error === thrown);
       await assert.rejects(CASPaxos.changeQuery(fresh, refuse, same), (error) => error === thrown);
     });
-    assertAnswer(await PaxosKV.get(key), { ok: true, value: 'kept' });
-    assertAnswer(await PaxosKV.get(fresh), { ok: false, error: 'not_found' });
+    assertResult(await PaxosKV.get(key), { ok: true, value: 'kept' });
+    assertResult(await PaxosKV.get(fresh), { ok: false, error: 'not_found' });
   });
 
   test(`a change function cannot mutate the stored value, because its argument and result are copied (${way})`, async () => {
@@ -118,22 +118,22 @@ for (const way of ways) {
       const inPlace = (list: string[] | null): string[] => (list?.push('b'), list ?? []);
       await CASPaxos.changeQuery<string[]>(key, inPlace, same);
     });
-    assertAnswer(await PaxosKV.get(key), { ok: true, value: ['a', 'b'] });
+    assertResult(await PaxosKV.get(key), { ok: true, value: ['a', 'b'] });
   });
 
   test(`a change to null deletes a register or creates nothing, and undefined and promises are refused (${way})`, async () => {
     const [key, fresh] = [newKey(), newKey()];
     await going(way, async () => {
       assert.equal(await CASPaxos.changeQuery(fresh, same, same), null);
-      assertAnswer(await PaxosKV.get(fresh), { ok: false, error: 'not_found' }, 'a read creates nothing');
+      assertResult(await PaxosKV.get(fresh), { ok: false, error: 'not_found' }, 'a read creates nothing');
       await CASPaxos.changeQuery(key, () => 1, same);
       for (const bad of [() => undefined as unknown as null, () => Promise.resolve(2), () => () => 2])
         await assert.rejects(CASPaxos.changeQuery<unknown>(key, bad, same), invalidAt('change()'));
       const deep = CASPaxos.changeQuery<unknown>(key, () => ({ a: [Symbol('no')] }), same);
       await assert.rejects(deep, invalidAt('change().a[0]'));
-      assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
+      assertResult(await PaxosKV.get(key), { ok: true, value: 1 });
       assert.equal(await CASPaxos.changeQuery<number>(key, () => null, same), null);
-      assertAnswer(await PaxosKV.get(key), { ok: false, error: 'not_found' });
+      assertResult(await PaxosKV.get(key), { ok: false, error: 'not_found' });
     });
     const nothing = newKey();
     await PaxosKV.put(nothing, undefined);
@@ -153,8 +153,8 @@ for (const way of ways) {
       assert.equal(await CASPaxos.changeQuery<number>(once, same, same), 1);
       assert.equal(await kv.get(once), 1);
       await kv.set(register, 'a');
-      assertAnswer(await PaxosKV.put(register, 'b'), { ok: false, error: 'write_once', outcome: 'not-applied' });
-      assertAnswer(await PaxosKV.get(register), { ok: true, value: 'a' });
+      assertResult(await PaxosKV.put(register, 'b'), { ok: false, error: 'write_once', outcome: 'not-applied' });
+      assertResult(await PaxosKV.get(register), { ok: true, value: 'a' });
     });
   });
 
@@ -292,7 +292,7 @@ test('if the query throws, the change is still applied and the error reports tha
     assert.equal((error as StoreError).cause, cause);
     return hasCode(error, 'query_failed') && (error as StoreError).outcome === 'applied';
   });
-  assertAnswer(await PaxosKV.get(key), { ok: true, value: 1 });
+  assertResult(await PaxosKV.get(key), { ok: true, value: 1 });
 });
 
 test('a node gets a known outcome when it changes a key again after many changes by another node', async () => {
@@ -301,7 +301,7 @@ test('a node gets a known outcome when it changes a key again after many changes
     await on(1, () => kv.set(key, 'first'));
     for (let i = 0; i < others; i++) await on(2, () => kv.set(key, i));
     assert.equal(await on(1, () => kv.set(key, 'again')), 'again');
-    assertAnswer(await on(3, () => PaxosKV.get(key)), { ok: true, value: 'again' });
+    assertResult(await on(3, () => PaxosKV.get(key)), { ok: true, value: 'again' });
   }
 });
 
@@ -311,7 +311,7 @@ test('a change fails with no_quorum without a quorum, or with aborted when it is
     CASPaxos.changeQuery(key, add, same, { signal: AbortSignal.abort() }),
     (error) => hasCode(error, 'aborted') && (error as StoreError).outcome === 'not-applied',
   );
-  const lonely = new InsideCluster();
+  const lonely = new InProcessCluster();
   try {
     const { node } = await lonely.start(1, { name: 'lonely1@127.0.0.1' });
     await node.run(async () => {
@@ -323,7 +323,7 @@ test('a change fails with no_quorum without a quorum, or with aborted when it is
   } finally {
     await lonely.end();
   }
-  assertAnswer(await PaxosKV.get(key), { ok: false, error: 'not_found' });
+  assertResult(await PaxosKV.get(key), { ok: false, error: 'not_found' });
 });
 
 test('a repeated change of a key from another thread takes one request to the proposer and one round trip', async () => {
@@ -360,7 +360,7 @@ test('keys that differ only in property order or numeric type are the same key',
     ]),
     name: 'x',
   });
-  assertAnswer(await PaxosKV.put(one, 'first'), { ok: true, value: 'first' });
-  assertAnswer(await on(2, () => PaxosKV.put(two, 'second')), { ok: true, value: 'first' });
+  assertResult(await PaxosKV.put(one, 'first'), { ok: true, value: 'first' });
+  assertResult(await on(2, () => PaxosKV.put(two, 'second')), { ok: true, value: 'first' });
   assert.deepEqual(await PaxosKV.put(-0, 'zero'), await on(3, () => PaxosKV.get(0)));
 });

@@ -54,7 +54,7 @@ const written: [unknown, Signal][] = [
 
 /** The control tuples that quorate only reads: legacy forms, and forms with an OTP trace token. */
 const token = tuple(1, 2, 3, from, 4);
-const understood: [unknown, Signal][] = [
+const readOnly: [unknown, Signal][] = [
   [tuple(3, from, to, reason), { kind: 'linkExit', from, to, reason }],
   [tuple(8, from, to, reason), { kind: 'exit', from, to, reason }],
   [tuple(21, from, to, ref, reason), { kind: 'down', from, to, ref, reason }],
@@ -96,7 +96,7 @@ for (const [control, signal] of written) {
   });
 }
 
-for (const [control, signal] of understood) {
+for (const [control, signal] of readOnly) {
   test(`operation ${(control as unknown[])[0]} of older or traced nodes is read as ${signal.kind}`, () => {
     const pending = read(control);
     const follows = pending.payload !== null;
@@ -134,7 +134,7 @@ test('a control message with an unknown operation, a wrong arity or a wrong type
     1,
   ];
   for (const control of wrong) assert.throws(() => read(control), { code: 'bad_frame' });
-  for (const [control] of [...written, ...understood]) {
+  for (const [control] of [...written, ...readOnly]) {
     const fields = control as readonly unknown[];
     assert.throws(() => read(tuple(...fields.slice(0, -1))), { code: 'bad_frame' });
     assert.throws(() => read(tuple(...fields, 1, 1)), { code: 'bad_frame' });
@@ -153,7 +153,7 @@ test('every typed field of a control message is validated', () => {
     16: [2, 4],
   };
   Object.assign(free, { 18: [3, 4], 23: [3], 25: [3], 27: [3], 29: [3], 30: [3, 6], 32: [5], 34: [3] });
-  for (const [control] of [...written, ...understood]) {
+  for (const [control] of [...written, ...readOnly]) {
     const fields = control as readonly unknown[];
     for (let i = 1; i < fields.length; i++) {
       if (free[fields[0] as number]?.includes(i) === true) continue;

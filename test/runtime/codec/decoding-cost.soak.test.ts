@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeKey, encodeValue } from '../../../kv/key.ts';
-import { encodeSignal, readControl, readForeign } from '../../../runtime/codec/control.ts';
+import { encodeSignal, readControl, readRemoteSignal } from '../../../runtime/codec/control.ts';
 import { TermReader } from '../../../runtime/codec/term-reader.ts';
 import { decodeTerm, encodeTerm } from '../../../runtime/codec/terms.ts';
 import { hasCode, WireError } from '../../../runtime/errors.ts';
@@ -13,8 +13,8 @@ import { copyTerm } from '../../../runtime/term/copy.ts';
 import { describeTerm } from '../../../runtime/term/describe.ts';
 import { KEY_DEPTH_MAX } from '../../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
-import { costOf } from '../../kit/cost.ts';
-import { heapKept } from '../../kit/heap.ts';
+import { cpuTimeOf } from '../../kit/cost.ts';
+import { retainedHeap } from '../../kit/heap.ts';
 import { errorWith } from '../../kit/errors.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -23,7 +23,7 @@ const isBad = (error: unknown): boolean => hasCode(error, 'bad_frame');
 
 /** Asserts that 16 times the input takes less than 64 times as long. Linear growth gives 16, and quadratic 256. */
 function assertLinear(t: { diagnostic(text: string): void }, sizes: number, run: (size: number) => () => void): void {
-  const [small, large] = [costOf(run(sizes)), costOf(run(16 * sizes))];
+  const [small, large] = [cpuTimeOf(run(sizes)), cpuTimeOf(run(16 * sizes))];
   t.diagnostic(`${small.toFixed(1)} ms and ${large.toFixed(1)} ms`);
   assert.ok(large < 64 * small + 20, `size ${sizes} took ${small} ms, and 16 times that size took ${large} ms`);
 }
@@ -98,13 +98,16 @@ test('no kind of term uses much more memory than the decoder charges, and the me
   for (const one of SMALL_ON_THE_WIRE) {
     const bytes = Buffer.concat([hex('6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);
     const reader = new TermReader(bytes);
-    const [left, before] = [reader.memoryLeft, heapKept()];
+    const [left, before] = [reader.memoryLeft, retainedHeap()];
     kept.push(reader.term());
-    const [spent, took] = [left - reader.memoryLeft, heapKept() - before];
-    assert.ok(took < 2 * (spent + bytes.length), `${one.toString('hex')}: ${took / items} bytes for ${spent / items}`);
-    const poor = new TermReader(bytes);
-    poor.memoryLeft = spent - 1;
-    assert.throws(() => poor.term(), isBad);
+    const [spent, usedBytes] = [left - reader.memoryLeft, retainedHeap() - before];
+    assert.ok(
+      usedBytes < 2 * (spent + bytes.length),
+      `${one.toString('hex')}: ${usedBytes / items} bytes for ${spent / items}`,
+    );
+    const underBudget = new TermReader(bytes);
+    underBudget.memoryLeft = spent - 1;
+    assert.throws(() => underBudget.term(), isBad);
   }
   assert.ok(new TermReader(hex('6a')).memoryLeft < 2 ** 24 * 40, 'a frame of 16 MiB of empty lists');
 });
@@ -129,7 +132,7 @@ test('a message and its trace context share one memory budget', () => {
     TermReader,
   ];
   const all = first.memoryLeft;
-  readForeign(readControl(first), second);
+  readRemoteSignal(readControl(first), second);
   assert.equal(all - second.memoryLeft > 1.9 * (all - first.memoryLeft), true);
 });
 
@@ -146,12 +149,12 @@ test('objects with numeric keys are stored sparsely, both when decoded and when 
   const bytes = Buffer.concat([hex('83 6c'), size32(items), Buffer.alloc(items * one.length, one), hex('6a')]);
   const before = process.memoryUsage().heapUsed;
   const sent = decodeTerm(bytes) as Record<string, unknown>[];
-  const took = process.memoryUsage().heapUsed - before;
+  const usedBytes = process.memoryUsage().heapUsed - before;
   const copy = copyTerm(sent) as Record<string, unknown>[];
-  const tookBoth = process.memoryUsage().heapUsed - before;
+  const usedWithCopy = process.memoryUsage().heapUsed - before;
   assert.deepEqual([sent.length, sent[0], copy.at(-1)], [items, { 1023: 1 }, { 1023: 1 }]);
-  assert.ok(took < 5000 * items, `${took / items} bytes each`);
-  assert.ok(tookBoth < 10_000 * items, `${tookBoth / items} bytes each with its copy`);
+  assert.ok(usedBytes < 5000 * items, `${usedBytes / items} bytes each`);
+  assert.ok(usedWithCopy < 10_000 * items, `${usedWithCopy / items} bytes each with its copy`);
 });
 
 test('regular expressions beyond the budget of a message are decoded as plain tuples', () => {
@@ -188,7 +191,7 @@ const FUN_HEAD = hex(
 );
 
 /** Terms whose bytes the decoder would traverse repeatedly. Each is accepted at a hundredth of its full size. */
-const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
+const REPEATED_TRAVERSALS: Readonly<Record<string, (part: number) => Buffer>> = {
   'keys within keys': (part) =>
     nested(60, text(1_000_000 * part), (key) => [hex('74 00000002 6100 6100'), key, hex('6101')]),
   'maps within a key': (part) =>
@@ -206,7 +209,7 @@ const AGAIN_AND_AGAIN: Readonly<Record<string, (part: number) => Buffer>> = {
     ]),
 };
 
-for (const [what, make] of Object.entries(AGAIN_AND_AGAIN)) {
+for (const [what, make] of Object.entries(REPEATED_TRAVERSALS)) {
   test(`a term that needs too many repeated traversals is rejected: ${what}`, () => {
     decodeTerm(Buffer.concat([hex('83'), make(0.01)]));
     assert.throws(() => decodeTerm(Buffer.concat([hex('83'), make(1)])), isBad);

@@ -10,7 +10,7 @@ import { termKey } from '../../../runtime/term/map-keys.ts';
 import { ImproperList, struct } from '../../../runtime/term/opaque.ts';
 import { assertSendable } from '../../../runtime/term/sendable.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { costOf } from '../../kit/cost.ts';
+import { cpuTimeOf } from '../../kit/cost.ts';
 
 type Wrap = (inner: unknown) => unknown;
 
@@ -42,7 +42,7 @@ for (const [name, wrap] of Object.entries(WRAPS)) {
   test(`a megabyte nested in 300 ${name} costs little more than a megabyte next to them`, () => {
     const [inside, beside] = [nested(wrap, 300, LARGE), [nested(wrap, 300, ''), wrap(LARGE)]];
     for (const [what, walk] of Object.entries(WALKS)) {
-      const [deep, flat] = [costOf(() => walk(inside)), costOf(() => walk(beside))];
+      const [deep, flat] = [cpuTimeOf(() => walk(inside)), cpuTimeOf(() => walk(beside))];
       assert.ok(deep < 5 * flat + 60, `${what}: ${deep} ms inside, ${flat} ms beside`);
     }
   });

@@ -22,23 +22,23 @@ for (const threads of SYSTEM_THREADS) {
 
   test(`garbage, oversized messages and a wrong cookie close an unauthenticated connection at once, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 60 * MB }, async (victim) => {
-      const pokes = [
+      const garbageInputs = [
         Buffer.from('GET / HTTP/1.1\r\n\r\n'),
         Buffer.from([0, 0]),
         Buffer.alloc(100_000, 255),
         Buffer.from([0, 3, 1, 2, 3]),
       ];
-      for (const [i, poke] of pokes.entries()) {
-        const attacker = new Attacker(t, `poke${i}`, victim.port, (peer) => peer.write(poke));
+      for (const [i, garbage] of garbageInputs.entries()) {
+        const attacker = new Attacker(t, `poke${i}`, victim.port, (peer) => peer.write(garbage));
         await attacker.untilClosed(`garbage ${i}`);
       }
       for (let i = 0; i < 20; i++) {
-        const thief = new Attacker(t, 'thief@h', victim.port, (peer) => peer.name('good@127.0.0.1'));
-        await until(() => thief.peer.lastStatus === 'alive', 'the status');
-        thief.peer.status('true');
-        await until(() => thief.peer.received.some((body) => body[0] === 0x4e), 'the challenge');
-        thief.peer.reply('a wrong cookie');
-        await thief.untilClosed('a wrong cookie');
+        const impostor = new Attacker(t, 'thief@h', victim.port, (peer) => peer.name('good@127.0.0.1'));
+        await until(() => impostor.peer.lastStatus === 'alive', 'the status');
+        impostor.peer.status('true');
+        await until(() => impostor.peer.received.some((body) => body[0] === 0x4e), 'the challenge');
+        impostor.peer.reply('a wrong cookie');
+        await impostor.untilClosed('a wrong cookie');
       }
       await refused(victim, 'bad_cookie', '127.0.0.1');
     });
@@ -72,7 +72,7 @@ for (const threads of SYSTEM_THREADS) {
       };
       let count = 0;
       for (const [what, attack] of Object.entries(hostile)) {
-        const attacker = await Attacker.proved(t, `x${(count += 1)}@h`, victim);
+        const attacker = await Attacker.authenticated(t, `x${(count += 1)}@h`, victim);
         attack(attacker);
         await attacker.untilClosed(what);
         await victim.program.printed(new RegExp(`^event down ${attacker.name} bad_frame$`, 'm'));
@@ -83,7 +83,7 @@ for (const threads of SYSTEM_THREADS) {
 
   test(`an invalid message with a forged sender disconnects the forger and not the impersonated node, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 60 * MB }, async (victim, good) => {
-      const attacker = await Attacker.proved(t, 'forger@h', victim);
+      const attacker = await Attacker.authenticated(t, 'forger@h', victim);
       const innocent = await good.run((self) => self.pid);
       attacker.peer.frame(toName(innocent, 'hoard', new Uint8Array([255])));
       await attacker.untilClosed('the forged message');
@@ -94,7 +94,7 @@ for (const threads of SYSTEM_THREADS) {
   test(`a peer that floods the node with atoms is disconnected, and other peers can still send new atoms, ${where}`, async (t) => {
     await underAttack(t, { threads, limits: { atomsMax: 20_000 }, grownMax: 100 * MB }, async (victim, good) => {
       for (const round of ['one', 'two']) {
-        const attacker = await Attacker.proved(t, `flood-${round}@h`, victim);
+        const attacker = await Attacker.authenticated(t, `flood-${round}@h`, victim);
         for (let i = 0; i < 30 && !attacker.closed; i++) {
           const names = Array.from({ length: 1_000 }, (_, n) => nameAtom(`${round}_${i}_${n}`));
           attacker.peer.frame(toName(attacker.pid(), 'hoard', termBytes(names)));
@@ -112,7 +112,7 @@ for (const threads of SYSTEM_THREADS) {
     async (t) => {
       // The memory limit allows for a connection's full budget of 250,000 atoms of 110 characters each.
       await underAttack(t, { threads, grownMax: 400 * MB }, async (victim) => {
-        const attacker = await Attacker.proved(t, 'names@h', victim);
+        const attacker = await Attacker.authenticated(t, 'names@h', victim);
         for (let i = 0; i < 300 && !attacker.closed; i++) {
           const name = (n: number): string => `nobody_${i}_${n}_${'x'.repeat(100)}`;
           const bodies = Array.from({ length: 1_000 }, (_, n) =>
@@ -128,7 +128,7 @@ for (const threads of SYSTEM_THREADS) {
 
   test(`a peer that stops ticking is down within its tick time, ${where}`, async (t) => {
     await underAttack(t, { threads, netTicktimeMs: 1_000, grownMax: 60 * MB }, async (victim) => {
-      const attacker = await Attacker.proved(t, 'mute@h', victim);
+      const attacker = await Attacker.authenticated(t, 'mute@h', victim);
       const from = performance.now();
       await attacker.untilClosed('silence');
       const tookMs = performance.now() - from;
@@ -140,7 +140,7 @@ for (const threads of SYSTEM_THREADS) {
 
 test('control: the memory check detects a node that retains its messages', async (t) => {
   const attack = underAttack(t, { threads: 0, grownMax: 60 * MB }, async (victim) => {
-    const attacker = await Attacker.proved(t, 'load@h', victim);
+    const attacker = await Attacker.authenticated(t, 'load@h', victim);
     for (let i = 0; i < 100; i++)
       attacker.peer.frame(toName(attacker.pid(), 'hoard', termBytes(new Uint8Array(MB).fill(i))));
     await until(() => attacker.socket.writableLength === 0, 'the socket to drain');

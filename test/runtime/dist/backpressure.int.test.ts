@@ -24,17 +24,17 @@ import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const MB = 1_000_000;
 const SLEEPER = 'sleeper@127.0.0.1';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 function at(name: string, node: string): RemoteName {
   return tuple(atom(name), atom(node));
 }
 
-function stop(program: Program): void {
+function pause(program: Program): void {
   program.kill('SIGSTOP');
 }
 
-function goOn(program: Program): void {
+function resume(program: Program): void {
   program.kill('SIGCONT');
 }
 
@@ -49,15 +49,15 @@ async function startSleeper(t: TestContext, victim: Victim, node: LocalNode, opt
 function countAt(node: LocalNode): Promise<unknown> {
   return node.run((self) => {
     self.send(at('tally', SLEEPER), tuple(self.pid));
-    return self.receive(PATIENCE);
+    return self.receive(TIMEOUT);
   });
 }
 
 /** Polls the count, because the query can overtake messages that are fragmented or use another connection. */
 async function untilCounted(node: LocalNode, count: number): Promise<void> {
-  const giveUpAt = Date.now() + 20_000;
+  const deadlineMs = Date.now() + 20_000;
   let counted = await countAt(node);
-  while (counted !== count && Date.now() < giveUpAt) {
+  while (counted !== count && Date.now() < deadlineMs) {
     await delay(20);
     counted = await countAt(node);
   }
@@ -100,19 +100,19 @@ for (const threads of SYSTEM_THREADS) {
     const sleeper = await startSleeper(t, victim, good);
     const before = await memoryOf(good);
     const pinging = startPinging(good);
-    stop(sleeper);
+    pause(sleeper);
     const pump = startPump(good, 200, false);
     const sent = await pump.stalled();
     const grown = (await memoryOf(good)) - before;
     t.diagnostic(`suspended after ${sent} MB, memory grew by ${(grown / MB).toFixed(1)} MB`);
     assert.ok(sent < 30, `${sent} messages of a megabyte were sent to a node that reads nothing`);
     assert.ok(grown < 80 * MB, `memory grew by ${grown / MB} MB`);
-    goOn(sleeper);
+    resume(sleeper);
     await until(() => pump.sent() === 200, 'the rest to be sent');
     await untilCounted(good, 201);
-    const took = await pinging.stop();
-    t.diagnostic(`${took.length} pings meanwhile, the slowest took ${took.at(-1)?.toFixed(0)} ms`);
-    assert.ok((took.at(-1) as number) < 3_000);
+    const latencies = await pinging.stop();
+    t.diagnostic(`${latencies.length} pings meanwhile, the slowest took ${latencies.at(-1)?.toFixed(0)} ms`);
+    assert.ok((latencies.at(-1) as number) < 3_000);
   });
 
   test(`a sender with asyncDist fills the backlog until the connection closes with overload, ${where}`, async (t) => {
@@ -121,14 +121,14 @@ for (const threads of SYSTEM_THREADS) {
     const sleeper = await startSleeper(t, victim, good);
     await ask(good, 'echo', 1);
     const before = await memoryOf(good);
-    stop(sleeper);
+    pause(sleeper);
     const pump = startPump(good, 400, true);
     await until(() => pump.sent() === 400, 'all to be sent');
     await victim.program.printed(new RegExp(`^event down ${SLEEPER} overload$`, 'm'));
     const grown = (await memoryOf(good)) - before;
     t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
     assert.ok(grown < 320 * MB, `memory grew by ${grown / MB} MB`);
-    goOn(sleeper);
+    resume(sleeper);
   });
 
   test(`all DOWN signals to a paused node arrive when it resumes, ${where}`, async (t) => {
@@ -138,16 +138,16 @@ for (const threads of SYSTEM_THREADS) {
     await node.run(async (self) => {
       const watched = Array.from({ length: 500 }, () => self.spawn(waitAndExit));
       for (const pid of watched) self.send(at('watcher', SLEEPER), tuple(self.pid, pid));
-      for (const _ of watched) assert.equal(await self.receive(PATIENCE), atom('watching'));
-      stop(sleeper);
+      for (const _ of watched) assert.equal(await self.receive(TIMEOUT), atom('watching'));
+      pause(sleeper);
       // Exceed the high-water mark with asyncDist, so that this process can still tell the others to exit.
       self.setAsyncDist(true);
       for (let i = 0; i < 20; i++) self.send(at('tally', SLEEPER), 'x'.repeat(MB));
       for (const pid of watched) self.send(pid, atom('over'));
       for (const pid of watched) await untilDead(self, pid);
-      goOn(sleeper);
+      resume(sleeper);
       for (const _ of watched) {
-        const message = (await self.receive((term) => isTagged(term, atom('down'), 2), PATIENCE)) as readonly unknown[];
+        const message = (await self.receive((term) => isTagged(term, atom('down'), 2), TIMEOUT)) as readonly unknown[];
         assert.equal(message[1], atom('over'));
       }
     });
@@ -161,13 +161,13 @@ for (const threads of SYSTEM_THREADS) {
     const sleeper = await startSleeper(t, victim, node, { netTicktimeMs });
     await node.run(async (self) => {
       const ref = self.monitor(at('tally', SLEEPER));
-      stop(sleeper);
+      pause(sleeper);
       for (let i = 0; i < 20; i++) self.send(at('tally', SLEEPER), 'x'.repeat(MB));
       const from = performance.now();
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
       assert.ok(performance.now() - from < 1.25 * netTicktimeMs + 10_000);
     });
-    goOn(sleeper);
+    resume(sleeper);
   });
 
   test(`sendNosuspend and drained report that a node is not reading, ${where}`, async (t) => {
@@ -178,7 +178,7 @@ for (const threads of SYSTEM_THREADS) {
     await node.run(async (self) => {
       await self.drained();
       assert.equal(self.sendNosuspend(to, 'small'), true);
-      stop(sleeper);
+      pause(sleeper);
       let taken = 1;
       while (taken < 100 && self.sendNosuspend(to, 'x'.repeat(MB))) {
         taken += 1;
@@ -191,11 +191,11 @@ for (const threads of SYSTEM_THREADS) {
       const whenDrained = self.drained().then(() => (drained = true));
       await delay(300);
       assert.equal(drained, false);
-      goOn(sleeper);
+      resume(sleeper);
       await whenDrained;
       assert.equal(self.sendNosuspend(to, 'again'), true);
       self.send(to, tuple(self.pid));
-      assert.equal(await self.receive(PATIENCE), taken + 3);
+      assert.equal(await self.receive(TIMEOUT), taken + 3);
     });
   });
 }
@@ -214,7 +214,7 @@ test('a connection that is far over the backlog limit is closed once', async (t)
   const sleeper = await startSleeper(t, victim, node);
   await node.connect(SLEEPER);
   const closes = t.mock.method(Socket.prototype, 'destroySoon');
-  stop(sleeper);
+  pause(sleeper);
   await node.run((self) => {
     self.setAsyncDist(true);
     for (let i = 0; i < 1000; i++) self.send(at('nobody', SLEEPER), 'x'.repeat(60_000));
@@ -222,7 +222,7 @@ test('a connection that is far over the backlog limit is closed once', async (t)
   await until(() => !node.nodes().includes(SLEEPER), 'the end of the connection');
   await delay(0);
   assert.equal(closes.mock.callCount(), 1);
-  goOn(sleeper);
+  resume(sleeper);
 });
 
 test('the queue of messages that wait for a connection is bounded', async (t) => {

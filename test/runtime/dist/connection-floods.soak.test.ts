@@ -19,13 +19,13 @@ import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const MB = 1_000_000;
 /** The default of `handshakesMax`, the limit on concurrent handshakes. */
-const KEPT = 64;
+const HANDSHAKES_MAX = 64;
 /** The number of connections to open at a time, small enough for the OS to accept all of them. */
-const WAVE = 50;
+const BATCH_SIZE = 50;
 /** Just under the handshake timeout of 7 s, which can pass during the test on a busy machine. */
 const HANDSHAKE_MS = 6_000;
 
-interface Crowd {
+interface Flood {
   readonly size: number;
   closed: number;
   /** The time at which the last connection was opened. */
@@ -35,40 +35,40 @@ interface Crowd {
 }
 
 /** Opens `size` connections, and calls `speak` for each one once it is established. */
-async function gather(
+async function openFlood(
   t: TestContext,
   size: number,
   open: () => Socket,
   speak: (socket: Socket, i: number) => void,
-): Promise<Crowd> {
-  const crowd: Crowd = { size, closed: 0, openedAt: 0, received: 0 };
+): Promise<Flood> {
+  const flood: Flood = { size, closed: 0, openedAt: 0, received: 0 };
   const sockets: Socket[] = [];
   t.after(() => sockets.forEach((socket) => socket.destroy()));
   for (let i = 0; i < size; i++) {
     const socket = open();
-    socket.on('error', () => undefined).on('close', () => (crowd.closed += 1));
+    socket.on('error', () => undefined).on('close', () => (flood.closed += 1));
     // A socket notices that it was closed only if it reads.
-    socket.on('data', (bytes) => (crowd.received += bytes.length));
+    socket.on('data', (bytes) => (flood.received += bytes.length));
     socket.once('authorized' in socket ? 'secureConnect' : 'connect', () => speak(socket, i));
     sockets.push(socket);
-    crowd.openedAt = performance.now();
-    if (i % WAVE === WAVE - 1) await new Promise((resolve) => setTimeout(resolve, 5));
+    flood.openedAt = performance.now();
+    if (i % BATCH_SIZE === BATCH_SIZE - 1) await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  return crowd;
+  return flood;
 }
 
 /**
  * Asserts that all but the newest connections close at once, that a node can connect, and that the rest close later.
  */
-async function assertDispersed(
+async function assertFloodClosed(
   t: TestContext,
-  crowd: Crowd,
+  flood: Flood,
   victim: Victim,
   tls: TlsOptions | undefined,
 ): Promise<void> {
-  await until(() => crowd.closed >= crowd.size - KEPT, 'all but the newest to be closed');
-  const isInTime = performance.now() - crowd.openedAt < HANDSHAKE_MS;
-  if (isInTime) assert.ok(crowd.closed < crowd.size, 'the newest connections stay open until the timeout');
+  await until(() => flood.closed >= flood.size - HANDSHAKES_MAX, 'all but the newest to be closed');
+  const isInTime = performance.now() - flood.openedAt < HANDSHAKE_MS;
+  if (isInTime) assert.ok(flood.closed < flood.size, 'the newest connections stay open until the timeout');
   const late = await LocalNode.start({
     name: 'late@127.0.0.1',
     cookie: COOKIE,
@@ -78,11 +78,11 @@ async function assertDispersed(
   });
   t.after(() => late.stop());
   assert.equal(await late.connect(VICTIM), true);
-  await until(() => crowd.closed === crowd.size, 'all to be closed');
+  await until(() => flood.closed === flood.size, 'all to be closed');
 }
 
 /** Sends a name message. Over TLS, handshake messages have a four-byte length, as in OTP. */
-const say =
+const sendName =
   (withLength: (body: Uint8Array) => Uint8Array) =>
   (socket: Socket, i: number): void => {
     const claim = { name: `half${i}@h`, flags: ourFlags({ hidden: true }), creation: 99, hello: new Uint8Array(0) };
@@ -96,18 +96,18 @@ for (const threads of SYSTEM_THREADS) {
 
   test(`a flood of 1,000 silent connections is closed, uses little memory and locks no node out, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 80 * MB }, async (victim) => {
-      const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
-      await assertDispersed(t, crowd, victim, undefined);
-      assert.equal(crowd.received, 0);
+      const flood = await openFlood(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
+      await assertFloodClosed(t, flood, victim, undefined);
+      assert.equal(flood.received, 0);
     });
   });
 
   test(`a flood of 1,000 connections that never start the TLS handshake is closed, ${where}`, overTls, async (t) => {
     const { node: tls } = makeCertificates(t);
     await underAttack(t, { threads, tls, grownMax: 120 * MB }, async (victim) => {
-      const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
-      await assertDispersed(t, crowd, victim, tls);
-      assert.equal(crowd.received, 0);
+      const flood = await openFlood(t, 1_000, () => connect(victim.port, '127.0.0.1'), nothing);
+      await assertFloodClosed(t, flood, victim, tls);
+      assert.equal(flood.received, 0);
     });
   });
 
@@ -118,17 +118,17 @@ for (const threads of SYSTEM_THREADS) {
       const { node: tls } = makeCertificates(t);
       await underAttack(t, { threads, tls, grownMax: 150 * MB }, async (victim) => {
         const open = (): Socket => connectTls({ ...tls, host: '127.0.0.1', port: victim.port } as object);
-        const crowd = await gather(t, 150, open, nothing);
-        await assertDispersed(t, crowd, victim, tls);
+        const flood = await openFlood(t, 150, open, nothing);
+        await assertFloodClosed(t, flood, victim, tls);
       });
     },
   );
 
   test(`a flood of 1,000 handshakes that stall after the name is closed and locks no node out, ${where}`, async (t) => {
     await underAttack(t, { threads, grownMax: 80 * MB }, async (victim) => {
-      const crowd = await gather(t, 1_000, () => connect(victim.port, '127.0.0.1'), say(withLength16));
-      await assertDispersed(t, crowd, victim, undefined);
-      assert.ok(crowd.received > 0, 'the node sent a challenge');
+      const flood = await openFlood(t, 1_000, () => connect(victim.port, '127.0.0.1'), sendName(withLength16));
+      await assertFloodClosed(t, flood, victim, undefined);
+      assert.ok(flood.received > 0, 'the node sent a challenge');
       assert.doesNotMatch(victim.program.output(), /event up half/);
     });
   });
@@ -137,9 +137,9 @@ for (const threads of SYSTEM_THREADS) {
     const { node: tls } = makeCertificates(t);
     await underAttack(t, { threads, tls, grownMax: 150 * MB }, async (victim) => {
       const open = (): Socket => connectTls({ ...tls, host: '127.0.0.1', port: victim.port } as object);
-      const crowd = await gather(t, 150, open, say(withLength32));
-      await assertDispersed(t, crowd, victim, tls);
-      assert.ok(crowd.received > 0, 'the node sent a challenge');
+      const flood = await openFlood(t, 150, open, sendName(withLength32));
+      await assertFloodClosed(t, flood, victim, tls);
+      assert.ok(flood.received > 0, 'the node sent a challenge');
       assert.doesNotMatch(victim.program.output(), /event up half/);
     });
   });

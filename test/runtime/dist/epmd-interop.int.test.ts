@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realEnv } from '../../../runtime/env.ts';
 import { askNames, askPort, askRegister } from '../../../runtime/dist/epmd-client.ts';
-import type { EpmdAsk } from '../../../runtime/dist/epmd-client.ts';
+import type { EpmdClientOptions } from '../../../runtime/dist/epmd-client.ts';
 import { startEpmdServer } from '../../../runtime/dist/epmd-server.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';
 import { ERL_MISSING, startErl, startRealEpmd } from './erl-node.ts';
@@ -14,7 +14,7 @@ test('the EPMD client registers, looks up and lists names at a real epmd', { ski
   const port = await freePort();
   const epmd = startRealEpmd(port);
   t.after(() => epmd.kill('SIGKILL'));
-  const ask: EpmdAsk = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port } };
+  const ask: EpmdClientOptions = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port } };
   let up = false;
   await until(() => {
     void askNames(ask).then(

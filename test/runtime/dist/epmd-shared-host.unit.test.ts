@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { distChannel, subscribe, type DistReport } from '../../../runtime/channels.ts';
 import { askRegister } from '../../../runtime/dist/epmd-client.ts';
 import { createEpmdDirectory } from '../../../runtime/dist/epmd-directory.ts';
-import { EpmdDoor } from '../../../runtime/dist/epmd-proxy.ts';
+import { EpmdProxy } from '../../../runtime/dist/epmd-proxy.ts';
 import { encodeEpmdRequest, ourRegistration } from '../../../runtime/dist/epmd-messages.ts';
 import { startEpmdServer } from '../../../runtime/dist/epmd-server.ts';
 import { realEnv } from '../../../runtime/env.ts';
@@ -21,9 +21,9 @@ const host = '127.0.0.1';
 
 test('an EPMD proxy does not occupy the address of the EPMD server when its host is an alias of that address', async (t) => {
   const address = { host, port: await freePort() };
-  const door = new EpmdDoor({ env: realEnv, transport: tcpTransport, address }, () => ['localhost']);
-  t.after(() => door.close());
-  await door.open();
+  const proxy = new EpmdProxy({ env: realEnv, transport: tcpTransport, address }, () => ['localhost']);
+  t.after(() => proxy.close());
+  await proxy.open();
   await (await tcpTransport.listen(address, () => assert.fail())).close();
 });
 

@@ -9,7 +9,7 @@ import { hasCode } from '../../../runtime/errors.ts';
 import { createResolveDirectory, type Registration } from '../../../runtime/dist/node-directory.ts';
 import { askNames, askPort, askRegister } from '../../../runtime/dist/epmd-client.ts';
 import { EPMD_PORT, encodeEpmdRequest, ourRegistration } from '../../../runtime/dist/epmd-messages.ts';
-import type { EpmdAsk, EpmdRegisterResult, EpmdRegistered } from '../../../runtime/dist/epmd-client.ts';
+import type { EpmdClientOptions, EpmdRegisterResult, EpmdRegistered } from '../../../runtime/dist/epmd-client.ts';
 import { createEpmdDirectory, epmdPortOf } from '../../../runtime/dist/epmd-directory.ts';
 import { startEpmdServer } from '../../../runtime/dist/epmd-server.ts';
 import { distChannel } from '../../../runtime/channels.ts';
@@ -28,10 +28,14 @@ after(async () => {
   for (const cleanUp of cleanUps) await cleanUp();
 });
 
-async function tcpServer(): Promise<{ ask: EpmdAsk; close: () => Promise<void> }> {
+async function tcpServer(): Promise<{ ask: EpmdClientOptions; close: () => Promise<void> }> {
   const server = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   cleanUps.push(() => server.close());
-  const ask: EpmdAsk = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port: server.port } };
+  const ask: EpmdClientOptions = {
+    transport: tcpTransport,
+    env: realEnv,
+    address: { host: '127.0.0.1', port: server.port },
+  };
   return { ask, close: () => server.close() };
 }
 
@@ -77,7 +81,7 @@ test('the server accepts a request that arrives byte by byte, and drops invalid,
   const network = new MemoryNetwork({ env, chunkBytesMax: 1 });
   const transport = network.transport();
   const server = await startEpmdServer(transport, env, { host: 'h', port: 4369 });
-  const ask: EpmdAsk = { transport, env, address: { host: 'h', port: 4369 } };
+  const ask: EpmdClientOptions = { transport, env, address: { host: 'h', port: 4369 } };
   const held = askRegister(ask, 'slow', 7, true);
   await env.advance(100);
   assert.equal((await held).kind, 'registered');

@@ -55,8 +55,8 @@ function failureOf(effects: readonly HandshakeEffect[]): string | undefined {
 
 /** Runs a complete handshake and returns the effects of both sides. */
 function run(dialler: HandshakeLocal, acceptor: HandshakeLocal, verdict: 'ok' | 'ok_simultaneous' | 'alive') {
-  let near: DiallerState = { phase: 'status' };
-  let far: AcceptorState = startAcceptor().state;
+  let dialerState: DiallerState = { phase: 'status' };
+  let acceptorState: AcceptorState = startAcceptor().state;
   const start = startDialler(dialler);
   const effects = { dialler: [...start.effects], acceptor: [] as HandshakeEffect[] };
   const toAcceptor = [...sent(start.effects)];
@@ -64,18 +64,18 @@ function run(dialler: HandshakeLocal, acceptor: HandshakeLocal, verdict: 'ok' | 
   while (toAcceptor.length + toDialler.length > 0) {
     const inbound = toAcceptor.shift();
     if (inbound !== undefined) {
-      let step = stepAcceptor(far, inbound, acceptor, 22);
+      let step = stepAcceptor(acceptorState, inbound, acceptor, 22);
       effects.acceptor.push(...step.effects);
       if (step.effects.some((effect) => effect.kind === 'claimed')) {
         step = decideAcceptor(step.state, verdict, acceptor, 22);
         effects.acceptor.push(...step.effects);
       }
-      far = step.state;
+      acceptorState = step.state;
       toDialler.push(...sent(step.effects));
       continue;
     }
-    const step = stepDialler(near, toDialler.shift() as Uint8Array, dialler, acceptor.name, 11);
-    near = step.state;
+    const step = stepDialler(dialerState, toDialler.shift() as Uint8Array, dialler, acceptor.name, 11);
+    dialerState = step.state;
     effects.dialler.push(...step.effects);
     toAcceptor.push(...sent(step.effects));
   }
@@ -99,7 +99,7 @@ test('digests are equal only if their lengths and all of their bytes match', () 
 
 for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
   test(`two nodes with the same cookie authenticate each other after the status ${verdict}`, () => {
-    const effects = run(ours('a@h'), { ...ours('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
+    const effects = run(quorateLocal('a@h'), { ...quorateLocal('b@h'), flags: FLAG_B | MANDATORY | 8n }, verdict);
     const proved = (side: readonly HandshakeEffect[]) => side.flatMap((e) => (e.kind === 'proved' ? [e.peer] : []));
     assert.deepEqual(proved(effects.dialler), [{ name: 'b@h', creation: 7, flags: FLAG_B | MANDATORY, hello: HELLO }]);
     assert.equal(proved(effects.acceptor)[0]?.name, 'a@h');
@@ -108,7 +108,7 @@ for (const verdict of ['ok', 'ok_simultaneous', 'alive'] as const) {
 }
 
 test('with different cookies the acceptor fails and neither side is authenticated', () => {
-  const effects = run(ours('a@h', 'wrong'), ours('b@h'), 'ok');
+  const effects = run(quorateLocal('a@h', 'wrong'), quorateLocal('b@h'), 'ok');
   assert.equal(failureOf(effects.acceptor), 'bad_cookie');
   assert.equal(effects.acceptor.filter((effect) => effect.kind === 'proved').length, 0);
   assert.equal(effects.dialler.filter((effect) => effect.kind === 'proved').length, 0);
@@ -201,12 +201,12 @@ test('an unexpected, truncated or legacy message fails the handshake', () => {
 });
 
 /** Like `local`, but with the hello of a quorate node. */
-function ours(name: string, cookie = 'secret'): HandshakeLocal {
+function quorateLocal(name: string, cookie = 'secret'): HandshakeLocal {
   return { ...local(name, cookie), hello: HELLO };
 }
 
 test('the proof between quorate nodes is bound to their names, challenges and roles', () => {
-  const effects = run(ours('a@h'), ours('b@h'), 'ok');
+  const effects = run(quorateLocal('a@h'), quorateLocal('b@h'), 'ok');
   assert.equal(effects.dialler.at(-1)?.kind, 'proved');
   const [, reply = new Uint8Array(0)] = sent(effects.dialler);
   const hellos = { diallerHello: HELLO, acceptorHello: HELLO };
@@ -224,21 +224,29 @@ test('the proof between quorate nodes is bound to their names, challenges and ro
   ];
   for (const other of others) {
     assert.notDeepEqual(other, digest);
-    const step = stepAcceptor({ phase: 'reply', claim: ours('a@h') }, encodeReply(11, other), ours('b@h'), 22);
+    const step = stepAcceptor(
+      { phase: 'reply', claim: quorateLocal('a@h') },
+      encodeReply(11, other),
+      quorateLocal('b@h'),
+      22,
+    );
     assert.equal(failureOf(step.effects), 'bad_cookie');
   }
 });
 
 test('a reserved name without a quorate hello is rejected before any proof is sent', () => {
-  const wary = { ...ours('b@h'), isReserved: (name: string) => name === 'a@h' };
-  const claimed = stepAcceptor({ phase: 'name' }, encodeName(a), wary, 22);
+  const reserving = { ...quorateLocal('b@h'), isReserved: (name: string) => name === 'a@h' };
+  const claimed = stepAcceptor({ phase: 'name' }, encodeName(a), reserving, 22);
   assert.equal(failureOf(claimed.effects), 'reserved_name');
   assert.deepEqual(sent(claimed.effects), [encodeStatus('not_allowed')]);
-  const dialled = stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, challenge: 5 }), wary, 'a@h', 11);
+  const dialled = stepDialler({ phase: 'challenge' }, encodeChallenge({ ...a, challenge: 5 }), reserving, 'a@h', 11);
   assert.equal(failureOf(dialled.effects), 'reserved_name');
   assert.deepEqual(sent(dialled.effects), []);
-  assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(ours('a@h')), wary, 22).effects), undefined);
-  assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(local('c@h')), wary, 22).effects), undefined);
+  assert.equal(
+    failureOf(stepAcceptor({ phase: 'name' }, encodeName(quorateLocal('a@h')), reserving, 22).effects),
+    undefined,
+  );
+  assert.equal(failureOf(stepAcceptor({ phase: 'name' }, encodeName(local('c@h')), reserving, 22).effects), undefined);
 });
 
 test('a dialer sends no OTP digest for a challenge that a quorate node may have issued', () => {
@@ -253,12 +261,12 @@ test('a dialer sends no OTP digest for a challenge that a quorate node may have 
 
 for (const side of ['dialler', 'acceptor'] as const) {
   test(`the ${side} rejects an OTP digest for a name that was reserved during the handshake`, () => {
-    const wary = { ...b, isReserved: () => true };
+    const reserving = { ...b, isReserved: () => true };
     const digest = challengeDigest('secret', asOwnChallenge(22));
     const { effects } =
       side === 'dialler'
-        ? stepDialler({ phase: 'ack', peer: a, digest }, encodeAck(digest), wary, 'a@h', 22)
-        : stepAcceptor({ phase: 'reply', claim: a }, encodeReply(11, digest), wary, 22);
+        ? stepDialler({ phase: 'ack', peer: a, digest }, encodeAck(digest), reserving, 'a@h', 22)
+        : stepAcceptor({ phase: 'reply', claim: a }, encodeReply(11, digest), reserving, 22);
     assert.equal(failureOf(effects), 'reserved_name');
     assert.deepEqual(sent(effects), []);
   });

@@ -27,7 +27,7 @@ const NO_HELLO = new Uint8Array(0);
 /**
  * Impersonates `HELD` and sends `challenge` to each dialer. Collects the digests, with null for a closed connection.
  */
-async function holdName(world: MemoryWorld, challenge: () => number, hello: Uint8Array) {
+async function impersonate(world: MemoryWorld, challenge: () => number, hello: Uint8Array) {
   const digests: (Uint8Array | null)[] = [];
   const listener = await world.network.transport().listen({ host: '127.0.0.1', port: 0 }, (connection) => {
     const parser = new FrameParser({ lengthBytes: 2, frameBytesMax: 512 });
@@ -54,20 +54,25 @@ async function holdName(world: MemoryWorld, challenge: () => number, hello: Uint
 }
 
 /** Makes `dialer` answer the challenge of `target`, and relays the answer. Returns whether the attacker got in. */
-async function passOn(world: MemoryWorld, dialler: TestNode, target: TestNode, hello: Uint8Array): Promise<boolean> {
+async function relayChallenge(
+  world: MemoryWorld,
+  dialer: TestNode,
+  target: TestNode,
+  hello: Uint8Array,
+): Promise<boolean> {
   let challenge = 0;
-  const digests = await holdName(world, () => challenge, hello);
-  const thief = new RawPeer(world.network.transport(), { host: '127.0.0.1', port: target.dist.port }, (raw) =>
+  const digests = await impersonate(world, () => challenge, hello);
+  const attacker = new RawPeer(world.network.transport(), { host: '127.0.0.1', port: target.dist.port }, (raw) =>
     raw.name('thief@h'),
   );
   await world.env.advance(10);
-  const given = parseChallenge(thief.received.find((body) => body[0] === 0x4e) as Uint8Array);
+  const given = parseChallenge(attacker.received.find((body) => body[0] === 0x4e) as Uint8Array);
   assert.ok(given !== null);
   ({ challenge } = given);
-  void dialler.dist.connect(nameAtom(HELD));
+  void dialer.dist.connect(nameAtom(HELD));
   await world.env.advance(10);
   assert.equal(digests.length > 0, true, 'the name was dialed');
-  thief.message(encodeReply(1, digests[0] ?? new Uint8Array(16)));
+  attacker.message(encodeReply(1, digests[0] ?? new Uint8Array(16)));
   await world.env.advance(10);
   return target.events.includes('up thief@h');
 }
@@ -75,7 +80,7 @@ async function passOn(world: MemoryWorld, dialler: TestNode, target: TestNode, h
 test('a node does not answer its own reflected challenge', async () => {
   const world = new MemoryWorld();
   const a = await world.start('a@h');
-  assert.equal(await passOn(world, a, a, NO_HELLO), false);
+  assert.equal(await relayChallenge(world, a, a, NO_HELLO), false);
   assert.ok(a.events.includes('error reflected_challenge'), a.events.join());
 });
 
@@ -84,7 +89,7 @@ test('a node that dials a reserved name does not answer a challenge relayed from
     const world = new MemoryWorld();
     const [a, b] = [await world.start('a@h'), await world.start('b@h')];
     a.dist.reserve([nameAtom(HELD)]);
-    assert.equal(await passOn(world, a, b, hello), false);
+    assert.equal(await relayChallenge(world, a, b, hello), false);
   }
 });
 
@@ -95,15 +100,15 @@ test('a name becomes reserved once a quorate node has connected under it', async
   const stopped = c.dist.stop();
   await world.env.advance(3_000);
   await stopped;
-  assert.equal(await passOn(world, a, b, NO_HELLO), false);
+  assert.equal(await relayChallenge(world, a, b, NO_HELLO), false);
   assert.ok(a.events.includes('error reserved_name'), a.events.join());
 });
 
 test('a node that dials a possible Erlang node answers any challenge except one relayed from a quorate node', async () => {
   const world = new MemoryWorld();
   const [a, b] = [await world.start('a@h'), await world.start('b@h')];
-  assert.equal(await passOn(world, a, b, NO_HELLO), false);
-  const digests = await holdName(world, () => 7, NO_HELLO);
+  assert.equal(await relayChallenge(world, a, b, NO_HELLO), false);
+  const digests = await impersonate(world, () => 7, NO_HELLO);
   void a.dist.connect(nameAtom(HELD));
   await world.env.advance(10);
   assert.deepEqual(digests[0], challengeDigest('C', 7));
@@ -114,7 +119,7 @@ test('a node does not answer a suffix of a relayed challenge whose prefix is at 
   for (const digits of [1, 2, 5]) {
     const world = new MemoryWorld();
     const a = await world.start('a@h', { cookie: `C${whole.slice(0, digits)}` });
-    const digests = await holdName(world, () => Number(whole.slice(digits)), NO_HELLO);
+    const digests = await impersonate(world, () => Number(whole.slice(digits)), NO_HELLO);
     void a.dist.connect(nameAtom(HELD));
     await world.env.advance(10);
     assert.deepEqual(digests, [null]);

@@ -14,7 +14,7 @@ const RECEIVER = 'receiver@127.0.0.1';
 const SLOWEST_MS = 8_000;
 const MEDIAN_MS = 400;
 /** To allow for a busy machine, both limits grow by this multiple of the median latency without large messages. */
-const TIMES_ALONE = 20;
+const BASELINE_FACTOR = 20;
 
 for (const threads of SYSTEM_THREADS) {
   test(`messages of 64 MB do not block small messages (threads: ${threads})`, async (t) => {
@@ -22,17 +22,17 @@ for (const threads of SYSTEM_THREADS) {
     await startVictim(t, { threads, name: RECEIVER }, sender.epmdPort);
     const node = await startGood(t, sender);
     const tally = tuple(atom('tally'), atom(RECEIVER));
-    const countThere = (): Promise<unknown> =>
+    const receivedCount = (): Promise<unknown> =>
       node.run((self) => {
         self.send(tally, tuple(self.pid));
         return self.receive({ timeoutMs: 30_000 });
       });
     await ask(node, 'latency', tuple(atom('echo'), atom(RECEIVER)), 3);
-    assert.equal(await countThere(), 0);
+    assert.equal(await receivedCount(), 0);
     const before = startPinging(node);
     await delay(1_000);
     const alone = await before.stop();
-    const busyMs = TIMES_ALONE * (alone[Math.floor(alone.length / 2)] as number);
+    const busyMs = BASELINE_FACTOR * (alone[Math.floor(alone.length / 2)] as number);
     const toSender = startPinging(node);
     const toReceiver = startPinging(node, 5, RECEIVER);
     let busy = true;
@@ -42,7 +42,7 @@ for (const threads of SYSTEM_THREADS) {
     })();
     const from = performance.now();
     node.spawn((self) => self.send(tuple(atom('pump'), atom(VICTIM)), tuple(self.pid, tally, COUNT, BYTES, true)));
-    while ((await countThere()) !== COUNT)
+    while ((await receivedCount()) !== COUNT)
       assert.ok(performance.now() - from < 240_000, 'the large messages take too long');
     const tookMs = performance.now() - from;
     busy = false;
@@ -53,12 +53,13 @@ for (const threads of SYSTEM_THREADS) {
       same: same.sort((a, b) => a - b),
     };
     t.diagnostic(`${COUNT} messages of 64 MB took ${tookMs.toFixed(0)} ms`);
-    for (const [where, took] of Object.entries(figures)) {
-      const at = (share: number): number => took[Math.min(took.length - 1, Math.floor(share * took.length))] as number;
+    for (const [where, latencies] of Object.entries(figures)) {
+      const at = (share: number): number =>
+        latencies[Math.min(latencies.length - 1, Math.floor(share * latencies.length))] as number;
       t.diagnostic(
-        `small messages (${where}): ${took.length}, median ${at(0.5).toFixed(1)} ms, 95 % ${at(0.95).toFixed(0)} ms, slowest ${at(1).toFixed(0)} ms`,
+        `small messages (${where}): ${latencies.length}, median ${at(0.5).toFixed(1)} ms, 95 % ${at(0.95).toFixed(0)} ms, slowest ${at(1).toFixed(0)} ms`,
       );
-      assert.ok(took.length >= 10, `${where}: ${took.length} answers`);
+      assert.ok(latencies.length >= 10, `${where}: ${latencies.length} answers`);
       assert.ok(
         at(0.5) < MEDIAN_MS + busyMs && at(1) < SLOWEST_MS + busyMs,
         `${where}: median ${at(0.5)} ms, slowest ${at(1)} ms`,

@@ -13,7 +13,7 @@ import { until } from '../../kit/wait.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 20_000 };
+const TIMEOUT = { timeoutMs: 20_000 };
 const bytesOf = (term: unknown): Uint8Array => encodeTerm(term).subarray(1);
 
 function nested(levels: number, inner: unknown = 1): unknown {
@@ -67,10 +67,10 @@ for (const [what, term] of Object.entries(TERMS)) {
       log.entries.length = 0;
       const pid = await self.spawn(placed, 'throwMessage', [], { thread: 2 });
       const ref = self.monitor(pid);
-      await peer.run((far) => [term, term].forEach((message) => far.send(pid, message)));
+      await peer.run((remote) => [term, term].forEach((message) => remote.send(pid, message)));
       await until(async () => (await self.processInfo(pid))?.messages.length === 1);
       self.send(pid, 'now');
-      const { reason } = await self.receive(isDown(ref), PATIENCE);
+      const { reason } = await self.receive(isDown(ref), TIMEOUT);
       assert.ok(!isTuple(reason) || reason[0] !== atom('thread_exit'), log.describe());
       await until(() => log.has('process_crashed', { mailboxSize: 1 }), log.describe);
     }));
@@ -87,9 +87,9 @@ test('a term that the receiving thread cannot decode is logged, and later messag
       return isTuple(term) && term.includes('spoilt') ? assert.fail('a fault of the codec') : term;
     });
     for (const message of ['spoilt', 'whole']) self.send(pid, message);
-    assert.deepEqual(await self.receive(PATIENCE), tuple(pid, 'whole'));
+    assert.deepEqual(await self.receive(TIMEOUT), tuple(pid, 'whole'));
     self.send(ended, tuple('spoilt'));
-    assert.match(String((await self.receive(isDown(ref), PATIENCE)).reason), /could not be read/);
+    assert.match(String((await self.receive(isDown(ref), TIMEOUT)).reason), /could not be read/);
     assert.ok(log.has('signal_failed', { stack: /a fault of the codec/ }), log.describe());
   }));
 

@@ -100,26 +100,26 @@ test('a legitimate node can connect while many handshakes are pending', async ()
 test('silent connections do not evict a slow peer that has already sent its name', async () => {
   const world = new MemoryWorld();
   const b = await node(world, 'b@h', { handshakesMax: 4 });
-  const far = dial(world, b, (raw) => raw.name('far@h'));
+  const slow = dial(world, b, (raw) => raw.name('far@h'));
   await world.env.advance(10);
   for (let i = 0; i < 20; i++) dial(world, b);
   await world.env.advance(10);
-  assert.equal(far.closed, null);
+  assert.equal(slow.closed, null);
 });
 
 test('garbage, an oversized handshake message and the legacy handshake close the connection at once', async () => {
   const world = new MemoryWorld();
   const b = await node(world);
-  const pokes = [
+  const garbageInputs = [
     Buffer.from('GET / HTTP/1.1\r\n\r\n'),
     new Uint8Array([0, 0]),
     new Uint8Array([255, 255]),
     new Uint8Array([0, 7, 0x6e, 0, 5, 0, 0, 0, 0]),
   ];
-  for (const poke of pokes) {
-    const peer = dial(world, b, (raw) => raw.write(poke));
+  for (const garbage of garbageInputs) {
+    const peer = dial(world, b, (raw) => raw.write(garbage));
     await world.env.advance(10);
-    assert.equal(peer.closed, 'closed', Buffer.from(poke).toString('hex'));
+    assert.equal(peer.closed, 'closed', Buffer.from(garbage).toString('hex'));
   }
 });
 
@@ -156,14 +156,14 @@ test('a connection is replaced only by a peer that proves the cookie, and down i
   const world = new MemoryWorld();
   const b = await node(world);
   const old = await proved(world, b, 'x@h');
-  const thief = dial(world, b, (raw) => raw.name('x@h'));
+  const impostor = dial(world, b, (raw) => raw.name('x@h'));
   await world.env.advance(10);
-  assert.equal(thief.lastStatus, 'alive');
-  thief.status('true');
+  assert.equal(impostor.lastStatus, 'alive');
+  impostor.status('true');
   await world.env.advance(10);
-  thief.reply('wrong');
+  impostor.reply('wrong');
   await world.env.advance(10);
-  assert.equal(thief.closed, 'closed');
+  assert.equal(impostor.closed, 'closed');
   assert.deepEqual(b.events, ['up x@h', 'error bad_cookie']);
   const fresh = dial(world, b, (raw) => raw.name('x@h'));
   await world.env.advance(10);

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
-  INBOUND_PATIENCE_MS,
-  YIELD_PATIENCE_MS,
+  INBOUND_WAIT_MS,
+  YIELD_TIMEOUT_MS,
   createNodeSet,
   nextSocketId,
   stepNodeSet,
@@ -20,7 +20,7 @@ function kinds(effects: readonly NodeSetEffect[]): readonly string[] {
 }
 
 /** Starts a dial and returns its socket. With `spoke`, the dial has already sent its name message. */
-function dialling(set: NodeSet, node: string, spoke = true): number {
+function startDial(set: NodeSet, node: string, spoke = true): number {
   const [effect] = stepNodeSet(set, { kind: 'wanted', node });
   assert.equal(effect?.kind, 'dial');
   const socket = (effect as { socket: number }).socket;
@@ -41,13 +41,13 @@ function up(set: NodeSet, node: string): number {
 
 test('a node is dialed once, however often a connection is requested', () => {
   const set = createNodeSet(SELF);
-  dialling(set, GREATER);
+  startDial(set, GREATER);
   assert.deepEqual(stepNodeSet(set, { kind: 'wanted', node: GREATER }), []);
 });
 
 test('an authenticated dial reports up, reports down once when it ends, and leaves no state', () => {
   const set = createNodeSet(SELF);
-  const socket = dialling(set, GREATER);
+  const socket = startDial(set, GREATER);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
   const ended = { kind: 'ended', node: GREATER, socket, reason: 'closed' } as const;
   assert.deepEqual(kinds(stepNodeSet(set, ended)), ['down']);
@@ -57,7 +57,7 @@ test('an authenticated dial reports up, reports down once when it ends, and leav
 
 test('a failed dial reports the node as unreachable once', () => {
   const set = createNodeSet(SELF);
-  const socket = dialling(set, GREATER);
+  const socket = startDial(set, GREATER);
   const ended = { kind: 'ended', node: GREATER, socket, reason: 'refused' } as const;
   assert.deepEqual(stepNodeSet(set, ended), [{ kind: 'unreachable', node: GREATER, reason: 'refused' }]);
   assert.deepEqual(stepNodeSet(set, ended), []);
@@ -67,7 +67,7 @@ test('a failed dial reports the node as unreachable once', () => {
 test('in a simultaneous connect a greater name gets ok_simultaneous, and the first authenticated socket wins', () => {
   for (const first of ['claimed', 'dialled']) {
     const set = createNodeSet(SELF);
-    const dialled = dialling(set, GREATER);
+    const dialled = startDial(set, GREATER);
     const { socket, effects } = claim(set, GREATER);
     assert.deepEqual(kinds(effects), ['ok_simultaneous']);
     const proved = stepNodeSet(set, { kind: 'proved', node: GREATER, socket: first === 'claimed' ? socket : dialled });
@@ -77,11 +77,11 @@ test('in a simultaneous connect a greater name gets ok_simultaneous, and the fir
 
 test('in a simultaneous connect a smaller name waits at most a second for the local dial', () => {
   const set = createNodeSet(SELF);
-  const dialled = dialling(set, SMALLER);
+  const dialled = startDial(set, SMALLER);
   const { socket, effects } = claim(set, SMALLER);
   assert.deepEqual(kinds(effects), ['timer']);
   const { delayMs, token } = effects[0] as { delayMs: number; token: number };
-  assert.equal(delayMs, INBOUND_PATIENCE_MS);
+  assert.equal(delayMs, INBOUND_WAIT_MS);
   assert.deepEqual(stepNodeSet(set, { kind: 'timer', node: SMALLER, token }), [
     { kind: 'verdict', socket, verdict: 'ok' },
   ]);
@@ -93,7 +93,7 @@ test('in a simultaneous connect a smaller name waits at most a second for the lo
 test('an incoming handshake that waited for the local dial gets a status that reflects its outcome', () => {
   for (const end of ['proved', 'ended'] as const) {
     const set = createNodeSet(SELF);
-    const dialled = dialling(set, SMALLER);
+    const dialled = startDial(set, SMALLER);
     claim(set, SMALLER);
     const effects = stepNodeSet(set, { kind: end, node: SMALLER, socket: dialled, reason: 'closed' });
     assert.deepEqual(kinds(effects), end === 'proved' ? ['up', 'alive'] : ['ok', 'timer']);
@@ -102,7 +102,7 @@ test('an incoming handshake that waited for the local dial gets a status that re
 
 test('the local dial yields only once, however many incoming handshakes claim the name', () => {
   const set = createNodeSet(SELF);
-  dialling(set, GREATER, false);
+  startDial(set, GREATER, false);
   const first = claim(set, GREATER).effects;
   assert.deepEqual(kinds(first), ['drop', 'timer', 'ok']);
   const { token } = first[1] as { token: number };
@@ -115,7 +115,7 @@ test('the local dial yields only once, however many incoming handshakes claim th
 
 test('a dial that has not sent its name yields without nok', () => {
   const set = createNodeSet(SELF);
-  const dialled = dialling(set, SMALLER, false);
+  const dialled = startDial(set, SMALLER, false);
   const { effects } = claim(set, SMALLER);
   assert.deepEqual(effects[0], { kind: 'drop', socket: dialled });
   assert.equal(kinds(effects).at(-1), 'ok');
@@ -123,10 +123,10 @@ test('a dial that has not sent its name yields without nok', () => {
 
 test('after nok the node waits for the peer and accepts its connection', () => {
   const set = createNodeSet(SELF);
-  const dialled = dialling(set, GREATER);
+  const dialled = startDial(set, GREATER);
   const waiting = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialled });
   assert.deepEqual(kinds(waiting), ['drop', 'timer']);
-  assert.equal((waiting[1] as { delayMs: number }).delayMs, YIELD_PATIENCE_MS);
+  assert.equal((waiting[1] as { delayMs: number }).delayMs, YIELD_TIMEOUT_MS);
   const { socket, effects } = claim(set, GREATER);
   assert.deepEqual(kinds(effects), ['ok']);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'proved', node: GREATER, socket })), ['up']);
@@ -136,14 +136,14 @@ test('after nok the node waits for the peer and accepts its connection', () => {
 
 test('an incoming handshake that waited for the local dial continues when that dial gets nok', () => {
   const set = createNodeSet(SELF);
-  const socket = dialling(set, SMALLER);
+  const socket = startDial(set, SMALLER);
   assert.deepEqual(kinds(claim(set, SMALLER).effects), ['timer']);
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'yielded', node: SMALLER, socket })), ['drop', 'ok', 'timer']);
 });
 
 test('a peer that sends nok and never connects is unreachable', () => {
   const set = createNodeSet(SELF);
-  const dialled = dialling(set, GREATER);
+  const dialled = startDial(set, GREATER);
   const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialled });
   const token = (timer as { token: number }).token;
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'timer', node: GREATER, token })), ['unreachable']);
@@ -152,7 +152,7 @@ test('a peer that sends nok and never connects is unreachable', () => {
 
 test('unauthenticated handshakes do not extend the wait after nok', () => {
   const set = createNodeSet(SELF);
-  const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: dialling(set, GREATER) });
+  const [, timer] = stepNodeSet(set, { kind: 'yielded', node: GREATER, socket: startDial(set, GREATER) });
   const { socket } = claim(set, GREATER);
   const { token } = timer as { token: number };
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'timer', node: GREATER, token })), ['unreachable']);
@@ -189,7 +189,7 @@ test('a pending incoming handshake postpones the dial by at most a second', () =
   const set = createNodeSet(SELF);
   claim(set, GREATER);
   const [timer] = stepNodeSet(set, { kind: 'wanted', node: GREATER });
-  assert.equal((timer as { delayMs: number }).delayMs, INBOUND_PATIENCE_MS);
+  assert.equal((timer as { delayMs: number }).delayMs, INBOUND_WAIT_MS);
   const token = (timer as { token: number }).token;
   assert.deepEqual(kinds(stepNodeSet(set, { kind: 'timer', node: GREATER, token })), ['dial']);
 });

@@ -38,7 +38,7 @@ interface Case {
   /** For each expected frame: the operation, the arity of the control tuple and the number of terms after it. */
   readonly sent: readonly (readonly [op: number, size: number, payloads: number])[];
   /** The signals that the sender gets locally in place of the peer's reply. */
-  readonly heard?: readonly string[];
+  readonly localReplies?: readonly string[];
 }
 
 const cases: readonly Case[] = [
@@ -83,7 +83,7 @@ const cases: readonly Case[] = [
       { kind: 'unlinkAck', id: 5n, from, to },
     ],
     sent: [[4, 3, 0]],
-    heard: ['unlinkAck'],
+    localReplies: ['unlinkAck'],
   },
   {
     without: ['SPAWN'],
@@ -91,7 +91,7 @@ const cases: readonly Case[] = [
       { kind: 'spawnRequest', ref, from, groupLeader: from, module: boom, fn: boom, arity: 0, options: [], args: [] },
     ],
     sent: [],
-    heard: ['spawnReply'],
+    localReplies: ['spawnReply'],
   },
   { without: ['ALIAS'], signals: [{ kind: 'sendAlias', from, alias: ref, message: 1 }], sent: [] },
   ...['DIST_MONITOR', 'DIST_MONITOR_NAME'].map((flag) => ({
@@ -102,7 +102,7 @@ const cases: readonly Case[] = [
 ];
 
 for (const hasFragments of [true, false]) {
-  for (const { without, signals, sent, heard = [] } of cases) {
+  for (const { without, signals, sent, localReplies = [] } of cases) {
     const missing = hasFragments ? without : [...without, 'FRAGMENTS'];
     test(`a peer that lacks ${missing.join(', ') || 'no flag'} gets these operations: ${sent.map(([op]) => op).join(', ') || 'none'}`, async () => {
       const world = new MemoryWorld();
@@ -128,7 +128,7 @@ for (const hasFragments of [true, false]) {
       assert.deepEqual(frames, [...twice, [1, 3, 0]]);
       assert.deepEqual(
         b.signals.map(({ kind }) => kind),
-        heard.flatMap((one) => [one, one]),
+        localReplies.flatMap((one) => [one, one]),
       );
     });
   }

@@ -12,9 +12,12 @@ const LIMITS = { highWaterBytes: 1e5, frameBytesMax: 1e8, backlogBytesMax: 1e6 }
 
 for (const size of [10_000, 100_000])
   test(`messages of ${size} bytes are not queued beyond the backlog limit`, (t) => {
-    const deaf = { bufferedBytes: 0, write: ({ length }: Uint8Array): boolean => (deaf.bufferedBytes += length) === 0 };
+    const stalled = {
+      bufferedBytes: 0,
+      write: ({ length }: Uint8Array): boolean => (stalled.bufferedBytes += length) === 0,
+    };
     const onOverload = t.mock.fn();
-    const connection = deaf as Connection;
+    const connection = stalled as Connection;
     const outbox = new Outbox({ ...LIMITS, connection, env: realEnv, fragments: true, contexts: true, onOverload });
     const send = (): boolean => outbox.send({ kind: 'send', from: pid, to: pid, message: new Uint8Array(size) });
     assert.equal(Array.from({ length: 300 }, send).at(-1), false);

@@ -1,22 +1,22 @@
 /** Tests the order in which the fragments of large signals and other signals are sent. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FRAGMENT_FIRST, FragmentAssembler, PART_BYTES, type Fragment } from '../../../runtime/codec/fragments.ts';
-import { PartQueue } from '../../../runtime/dist/part-queue.ts';
+import { FRAGMENT_FIRST, FragmentAssembler, FRAGMENT_BYTES, type Fragment } from '../../../runtime/codec/fragments.ts';
+import { FragmentQueue } from '../../../runtime/dist/part-queue.ts';
 import type { EncodedSignal } from '../../../runtime/dist/part-queue.ts';
 
-function signal(sender: string | null, label: string, parts = 0): EncodedSignal {
-  return { control: new Uint8Array(Buffer.from(label)), payload: new Uint8Array(parts * PART_BYTES), sender };
+function signal(sender: string | null, label: string, fragments = 0): EncodedSignal {
+  return { control: new Uint8Array(Buffer.from(label)), payload: new Uint8Array(fragments * FRAGMENT_BYTES), sender };
 }
 
 /** Runs rounds until the queue is idle, and returns a label for each fragment or signal that was sent. */
-function drain(queue: PartQueue): readonly string[] {
+function drain(queue: FragmentQueue): readonly string[] {
   const out: string[] = [];
   const names = new Map<number, string>();
   for (let round = 0; !queue.idle; round++) {
     assert.ok(round < 100, 'the queue never becomes idle');
     queue.round({
-      onPart: ({ head }) => {
+      onFragment: ({ head }) => {
         const sequence = head[9] as number;
         if (head[1] === FRAGMENT_FIRST) names.set(sequence, Buffer.from(head.subarray(19)).toString());
         out.push(`${names.get(sequence)}/${head[17]}`);
@@ -29,20 +29,20 @@ function drain(queue: PartQueue): readonly string[] {
 }
 
 test('small signals bypass an empty queue', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   assert.equal(queue.admit(signal('a', 'small')), false);
   assert.equal(queue.admit(signal(null, 'small')), false);
   assert.equal(queue.idle, true);
 });
 
 test('a large signal is sent in fragments whose ids count down to 1', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   assert.equal(queue.admit(signal('a', 'big', 3)), true);
   assert.deepEqual(drain(queue), ['big/3', 'big/2', 'big/1']);
 });
 
 test('other senders overtake a large signal, but its own sender waits behind it', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   queue.admit(signal('a', 'big', 2));
   assert.equal(queue.admit(signal('b', 'other')), false);
   assert.equal(queue.admit(signal('a', 'after')), true);
@@ -50,26 +50,26 @@ test('other senders overtake a large signal, but its own sender waits behind it'
 });
 
 test('the fragments of two large signals are interleaved', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 3));
   assert.deepEqual(drain(queue), ['A/2', 'B/3', 'A/1', 'B/2', 'B/1']);
 });
 
 test("a sender's second large signal starts after its first has finished", () => {
-  const queue = new PartQueue();
-  for (const [label, parts] of [
+  const queue = new FragmentQueue();
+  for (const [label, fragments] of [
     ['A', 2],
     ['x', 0],
     ['B', 2],
     ['y', 0],
   ] as const)
-    queue.admit(signal('a', label, parts));
+    queue.admit(signal('a', label, fragments));
   assert.deepEqual(drain(queue), ['A/2', 'A/1', 'x', 'B/2', 'B/1', 'y']);
 });
 
 test('a signal with an unknown sender neither overtakes nor is overtaken', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 3));
   queue.admit(signal('a', 'a1'));
@@ -79,14 +79,14 @@ test('a signal with an unknown sender neither overtakes nor is overtaken', () =>
 });
 
 test('a large signal with an unknown sender blocks all later signals', () => {
-  const queue = new PartQueue();
+  const queue = new FragmentQueue();
   queue.admit(signal(null, 'U', 2));
   assert.equal(queue.admit(signal('c', 'c1')), true);
   assert.deepEqual(drain(queue), ['U/2', 'U/1', 'c1']);
 });
 
 test("the bytes in flight stay within the peer's reassembly limit, and small signals still overtake", () => {
-  const queue = new PartQueue(5 * PART_BYTES);
+  const queue = new FragmentQueue(5 * FRAGMENT_BYTES);
   queue.admit(signal('a', 'A', 2));
   queue.admit(signal('b', 'B', 4));
   queue.admit(signal('c', 'C', 1.5));
@@ -96,32 +96,33 @@ test("the bytes in flight stay within the peer's reassembly limit, and small sig
 });
 
 test('the peer can reassemble large signals from thousands of concurrent senders', () => {
-  const [queue, assembler] = [new PartQueue(), new FragmentAssembler({ bytesMax: Infinity })];
+  const [queue, assembler] = [new FragmentQueue(), new FragmentAssembler({ bytesMax: Infinity })];
   const count = 5000;
   const { payload } = signal(null, '', 1.2);
   for (let i = 0; i < count; i++) queue.admit({ control: new Uint8Array(1), payload, sender: `${i}` });
   let whole = 0;
-  const onPart = ({ head, part }: Fragment): void => {
+  const onFragment = ({ head, part }: Fragment): void => {
     if (assembler.add(Buffer.concat([head, part])) !== null) whole += 1;
   };
-  while (!queue.idle) queue.round({ onPart, onSignal: () => assert.fail('no small signal was queued') });
+  while (!queue.idle) queue.round({ onFragment, onSignal: () => assert.fail('no small signal was queued') });
   assert.equal(whole, count);
 });
 
 for (const sender of ['a', null]) {
   test(`a long queue keeps its order and is not rescanned for each large signal (sender: ${sender})`, () => {
-    const queue = new PartQueue();
+    const queue = new FragmentQueue();
     const labels = Array.from({ length: 1000 }, (_, i) => String(i));
-    let looks = 0;
-    const counted = { get: (one: EncodedSignal, field: keyof EncodedSignal): unknown => (looks++, one[field]) };
+    let reads = 0;
+    const counted = { get: (one: EncodedSignal, field: keyof EncodedSignal): unknown => (reads++, one[field]) };
     for (const label of labels) queue.admit(new Proxy(signal(sender, label, label.endsWith('0') ? 2 : 0), counted));
     const out: string[] = [];
     const sink = {
-      onPart: ({ head }: Fragment) => head[1] === FRAGMENT_FIRST && out.push(Buffer.from(head.subarray(19)).toString()),
+      onFragment: ({ head }: Fragment) =>
+        head[1] === FRAGMENT_FIRST && out.push(Buffer.from(head.subarray(19)).toString()),
       onSignal: ({ control }: EncodedSignal) => out.push(Buffer.from(control).toString()),
     };
     while (!queue.idle) queue.round(sink);
     assert.deepEqual([out, queue.bytes], [labels, 0]);
-    assert.ok(looks < 30 * labels.length, `${looks} field reads`);
+    assert.ok(reads < 30 * labels.length, `${reads} field reads`);
   });
 }

@@ -44,14 +44,14 @@ test('one of two simultaneous connections survives when their proofs cross', asy
   const inOrder = (deliver: () => void): void => void (last = last.then(() => setTimeout(20)).then(deliver));
   const ports = { a: await freePort(), b: await freePort() };
   const start = async (own: 'a' | 'b', other: 'a' | 'b'): Promise<LocalNode> => {
-    const wire = createServer((near) => {
-      const far = connect(ports[other], HOST);
-      pass(near, far, other);
-      pass(far, near, own);
+    const proxy = createServer((inbound) => {
+      const outbound = connect(ports[other], HOST);
+      pass(inbound, outbound, other);
+      pass(outbound, inbound, own);
     });
-    t.after(() => void wire.close());
-    await once(wire.listen(0, HOST), 'listening');
-    const { port } = wire.address() as AddressInfo;
+    t.after(() => void proxy.close());
+    await once(proxy.listen(0, HOST), 'listening');
+    const { port } = proxy.address() as AddressInfo;
     return LocalNode.start({
       ...NODE,
       name: `${own}@${HOST}`,

@@ -54,11 +54,11 @@ export class RawPeer {
   }
 
   /** Answers the received challenge. `trailing` is appended to the same write. */
-  reply(cookie: string, glued: Uint8Array = new Uint8Array(0)): void {
+  reply(cookie: string, trailing: Uint8Array = new Uint8Array(0)): void {
     const challenge = parseChallenge(this.received.find((body) => body[0] === 0x4e) as Uint8Array);
     if (challenge === null) throw new Error('no challenge was received');
     const body = withLength16(encodeReply(5, challengeDigest(cookie, challenge.challenge)));
-    this.write(Buffer.concat([body, glued]));
+    this.write(Buffer.concat([body, trailing]));
   }
 
   destroy(): void {

@@ -8,7 +8,7 @@ import type { Signal } from '../../../runtime/term/signal.ts';
 import { freePort } from '../../kit/ports.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 20_000 };
+const TIMEOUT = { timeoutMs: 20_000 };
 
 let node: LocalNode;
 let asked: LocalNode;
@@ -25,13 +25,13 @@ before(async () => {
 after(() => Promise.all([node, asked, forger].map((one) => one.stop())));
 
 /** Sends a raw signal from the node `from`, and resolves once the node under test has processed it. */
-function say(from: LocalNode, signal: (own: Pid) => Signal): Promise<void> {
+function inject(from: LocalNode, signal: (own: Pid) => Signal): Promise<void> {
   return node.run(async (self) => {
-    await from.run((far) => {
-      from.scheduler.routeToNode(self.nodeAtom, signal(far.pid));
-      far.send(self.pid, 'said');
+    await from.run((remote) => {
+      from.scheduler.routeToNode(self.nodeAtom, signal(remote.pid));
+      remote.send(self.pid, 'said');
     });
-    await self.receive(PATIENCE);
+    await self.receive(TIMEOUT);
   });
 }
 
@@ -49,10 +49,10 @@ for (const forged of ['an error', 'its own process']) {
       const ref = self.spawnRequest(`data:text/javascript,${encodeURIComponent(code)}`, 'waitFor', [], { thread: 2 });
       await isLoading;
       const reply = { kind: 'spawnReply', ref, to: self.pid, linked: false, monitored: false } as const;
-      await say(forger, (own) => ({ ...reply, result: forged === 'an error' ? atom('forged') : own }));
+      await inject(forger, (own) => ({ ...reply, result: forged === 'an error' ? atom('forged') : own }));
       channel.postMessage('go on');
       channel.close();
-      const answer = await self.receive(isTuple, PATIENCE);
+      const answer = await self.receive(isTuple, TIMEOUT);
       assert.deepEqual([answer[2], (answer[3] as Pid).node], [atom('ok'), node.name]);
     }));
 }

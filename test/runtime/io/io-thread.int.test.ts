@@ -10,7 +10,7 @@ import { isDown, LocalNode } from '../../../runtime/index.ts';
 import { io } from '../../../runtime/io/io.ts';
 import { createFifo } from '../../kit/fifo.ts';
 import { freePort } from '../../kit/ports.ts';
-import { runWithFewHandles, startProgram } from '../../kit/programs.ts';
+import { runWithFewDescriptors, startProgram } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 
 const IMPORT_IO = `import { io } from '${new URL('../../../runtime/io/io.js', import.meta.url).href}';`;
@@ -84,7 +84,7 @@ test('without free file descriptors a call fails with EMFILE, whether or not the
       console.log(exhausted, await read());
     }
   `;
-  assert.equal(await runWithFewHandles(t, source), 'EMFILE ok\nEMFILE ok\n');
+  assert.equal(await runWithFewDescriptors(t, source), 'EMFILE ok\nEMFILE ok\n');
 });
 
 test(

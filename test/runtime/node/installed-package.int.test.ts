@@ -50,7 +50,7 @@ void main();
 `;
 
 /** Uses every module that the library itself loads by URL on other threads. The package must have each at its URL. */
-const PLACES = `
+const THREAD_MODULES = `
 import { isMainThread } from 'node:worker_threads';
 import { PaxosKV, startQuorate } from 'quorate';
 import { Registry, Task, TaskSupervisor } from 'quorate/supervisors';
@@ -82,7 +82,7 @@ const node: LocalNode = await LocalNode.start();
 const DONE = /^store true\nserver 0 true true 2 1\nserver 1 true true 2 1\noffload true\nstopped$/m;
 const TSX = join('node_modules', 'tsx', 'dist', 'cli.mjs');
 /** The timeout is generous because each thread compiles what it loads, and the machine may be busy. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 let application: Installed;
 before(async () => {
@@ -96,41 +96,41 @@ before(async () => {
 after(() => application.remove());
 
 async function start(t: TestContext, ...args: readonly string[]): Promise<Program> {
-  const { folder } = application;
+  const { directory: folder } = application;
   const env = { ERL_EPMD_PORT: String(await freePort()) };
   return startProgram(t, process.execPath, [...args, mkdtempSync(join(folder, 'state-'))], env, folder);
 }
 
 test('a JavaScript application can use every module that the library loads on other threads', async (t) => {
-  application.write('module/places.js', PLACES);
+  application.write('module/places.js', THREAD_MODULES);
   const done = /^store true\ntask worker\nsupervised task worker\nstopped$/m;
-  await (await start(t, 'module/places.js')).printed(done, PATIENCE_MS);
+  await (await start(t, 'module/places.js')).printed(done, TIMEOUT_MS);
 });
 
 for (const type of ['module', 'commonjs']) {
   test(`tsx runs an application whose package type is ${type}`, async (t) => {
     const program = await start(t, TSX, `${type}/app.ts`);
-    await program.printed(DONE, PATIENCE_MS);
+    await program.printed(DONE, TIMEOUT_MS);
     assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
   });
 }
 
 test('node --import tsx runs a TypeScript application', async (t) => {
-  await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, PATIENCE_MS);
+  await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, TIMEOUT_MS);
 });
 
 test('an ES module that imports a CommonJS counter.ts gets a warning whose remedy works', async (t) => {
   for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
   const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
-  await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, PATIENCE_MS);
-  await mixed.printed(/may be another copy.*put "type": "module"/, PATIENCE_MS);
-  await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, PATIENCE_MS);
+  await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, TIMEOUT_MS);
+  await mixed.printed(/may be another copy.*put "type": "module"/, TIMEOUT_MS);
+  await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, TIMEOUT_MS);
 });
 
 test('an example runs after it is copied out of the package', async (t) => {
-  const { folder } = application;
+  const { directory: folder } = application;
   cpSync(join(folder, 'node_modules', 'quorate', 'examples'), join(folder, 'module', 'examples'), { recursive: true });
-  await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, PATIENCE_MS);
+  await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, TIMEOUT_MS);
 });
 
 test('tsx watch restarts a node when its source changes', async (t) => {
@@ -138,9 +138,9 @@ test('tsx watch restarts a node when its source changes', async (t) => {
     application.write('module/watched.ts', `${WATCHED}console.log('${word}', node.threads);`);
   const program = await start(t, TSX, 'watch', '--clear-screen=false', write('first'));
   try {
-    await program.printed(/^first 1$/m, PATIENCE_MS);
+    await program.printed(/^first 1$/m, TIMEOUT_MS);
     write('second');
-    await program.printed(/^second 1$/m, PATIENCE_MS);
+    await program.printed(/^second 1$/m, TIMEOUT_MS);
   } finally {
     // tsx stops its child process only on a graceful shutdown.
     program.kill('SIGTERM');

@@ -96,13 +96,16 @@ describe('loaders', () => {
 
   /** Bundles an application into a single file in an otherwise empty directory. */
   function bundle(t: TestContext, text: string, format: 'esm' | 'cjs', ...more: readonly string[]): string {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-one-file-'));
-    t.after(() => rmSync(folder, { recursive: true }));
-    const file = join(folder, format === 'esm' ? 'app.mjs' : 'app.cjs');
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-one-file-'));
+    t.after(() => rmSync(directory, { recursive: true }));
+    const file = join(directory, format === 'esm' ? 'app.mjs' : 'app.cjs');
     const source = application.write('app/bundled.js', text);
     const options = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${file}`, ...more];
-    const esbuild = join(application.folder, 'node_modules/esbuild/bin/esbuild');
-    const { status, stderr } = spawnSync(esbuild, [source, ...options], { cwd: application.folder, encoding: 'utf8' });
+    const esbuild = join(application.directory, 'node_modules/esbuild/bin/esbuild');
+    const { status, stderr } = spawnSync(esbuild, [source, ...options], {
+      cwd: application.directory,
+      encoding: 'utf8',
+    });
     assert.equal(status, 0, stderr);
     return file;
   }
@@ -116,7 +119,7 @@ describe('loaders', () => {
     });
 
     test(`a bundle emits the QUORATE_COPIES warning only if it contains two copies (${format})`, async (t) => {
-      const modules = join(application.folder, 'node_modules');
+      const modules = join(application.directory, 'node_modules');
       cpSync(join(modules, 'quorate'), join(modules, 'another'), { recursive: true });
       for (const second of ['quorate', 'another']) {
         const text = `import * as a from 'quorate'; import * as b from '${second}'; globalThis.both = [a, b];`;
@@ -153,7 +156,7 @@ describe('loaders', () => {
   test('node --watch restarts a service when its source changes', async (t) => {
     const write = (word: string): string =>
       application.write('app/watched.js', `${IMPORTS + START}await start();\nconsole.log('${word}', await use());`);
-    const program = await start(t, application.folder, '--watch', write('first'));
+    const program = await start(t, application.directory, '--watch', write('first'));
     try {
       await program.printed(/^first held 1$/m, 20_000);
       write('second');
@@ -167,20 +170,20 @@ describe('loaders', () => {
 
   test('a node runs in a Vitest test', async (t) => {
     application.write('app/service.test.js', `import { expect, test } from 'vitest';${IMPORTS + START + TEST}`);
-    const program = await start(t, application.folder, 'node_modules/vitest/vitest.mjs', 'run', '--root=app');
+    const program = await start(t, application.directory, 'node_modules/vitest/vitest.mjs', 'run', '--root=app');
     assert.equal(await program.ended(), 0, program.output());
   });
 
   test('a node runs in a Jest test', async (t) => {
     application.write('required/service.test.js', REQUIRES + START + TEST);
-    const program = await start(t, application.folder, 'node_modules/jest/bin/jest.js', '--rootDir=required');
+    const program = await start(t, application.directory, 'node_modules/jest/bin/jest.js', '--rootDir=required');
     assert.equal(await program.ended(), 0, program.output());
   });
 
   test('importing and requiring the package emits a warning if that loads two copies', async (t) => {
     const code = `${IMPORTS} (await import('node:module')).createRequire(import.meta.url)('quorate');`;
     const flags = ['--no-experimental-require-module'].filter((flag) => process.allowedNodeEnvironmentFlags.has(flag));
-    const program = await start(t, application.folder, ...flags, application.write('both/app.mjs', code));
+    const program = await start(t, application.directory, ...flags, application.write('both/app.mjs', code));
     await program.printed(/QUORATE_COPIES.*both imported and required/);
   });
 
@@ -190,7 +193,7 @@ describe('loaders', () => {
     const file = pnpm.write('app/app.mjs', IMPORTS + START + MAIN);
     pnpm.write('app/package.json', '{ "private": true }');
     const cwd = join(file, '..');
-    const adding = await start(t, cwd, join(pnpm.folder, 'node_modules/pnpm/bin/pnpm.cjs'), 'add', pnpm.tarball);
+    const adding = await start(t, cwd, join(pnpm.directory, 'node_modules/pnpm/bin/pnpm.cjs'), 'add', pnpm.tarball);
     assert.equal(await adding.ended(), 0, adding.output());
     await (await start(t, cwd, file)).printed(DONE);
   });
@@ -204,7 +207,7 @@ describe('loaders', () => {
       next.write('app/api/route.js', `${IMPORTS + START}const started = start();${ROUTE.replace('WORD', word)}`);
     write('first');
     const port = await freePort();
-    const program = await start(t, next.folder, 'node_modules/next/dist/bin/next', 'dev', '--port', String(port));
+    const program = await start(t, next.directory, 'node_modules/next/dist/bin/next', 'dev', '--port', String(port));
     const ask = async (): Promise<string> => (await fetch(`http://127.0.0.1:${port}/api`)).text();
     try {
       await program.printed(/Ready in/, 60_000);

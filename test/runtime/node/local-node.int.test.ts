@@ -13,7 +13,7 @@ import { until } from '../../kit/wait.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
 
 const cookie = 'nodes-test';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 const OTHER = 'b@127.0.0.1';
 const service = tuple(atom('service'), atom(OTHER));
 
@@ -23,9 +23,9 @@ async function startNode(t: TestContext, epmdPort: number, threads: number, name
   return node;
 }
 
-async function spawnThere(self: Self): Promise<Pid> {
+async function spawnRemote(self: Self): Promise<Pid> {
   self.send(service, tuple(self.pid, 'spawn'));
-  const answer = await self.receive((message) => isTagged(message, atom('spawned'), 2), PATIENCE);
+  const answer = await self.receive((message) => isTagged(message, atom('spawned'), 2), TIMEOUT);
   return (answer as readonly unknown[])[1] as Pid;
 }
 
@@ -38,24 +38,24 @@ for (const threads of [0, 1]) {
     const other = await startNodeProgram(t, { name: OTHER, cookie, epmdPort, threads });
     await node.run(async (self) => {
       self.trapExit(true);
-      const there = await spawnThere(self);
-      self.link(there);
-      const byPid = self.monitor(there);
+      const remote = await spawnRemote(self);
+      self.link(remote);
+      const byPid = self.monitor(remote);
       const byName = self.monitor(service);
       self.monitorNode(OTHER, true);
       self.send(service, tuple(self.pid, 'sync'));
-      await self.receive((message) => isTagged(message, atom('echo'), 2), PATIENCE);
+      await self.receive((message) => isTagged(message, atom('echo'), 2), TIMEOUT);
       assert.deepEqual(node.nodes(), [OTHER]);
       other.kill('SIGKILL');
 
-      const down = await self.receive(isDown(byPid), PATIENCE);
+      const down = await self.receive(isDown(byPid), TIMEOUT);
       assert.equal(down.reason, Exit.noconnection);
-      assert.ok(there.equals(down.object));
-      const named = await self.receive(isDown(byName), PATIENCE);
+      assert.ok(remote.equals(down.object));
+      const named = await self.receive(isDown(byName), TIMEOUT);
       assert.equal(named.reason, Exit.noconnection);
       assert.deepEqual(named.object, service);
-      assert.equal((await self.receive(isExit(there), PATIENCE)).reason, Exit.noconnection);
-      assert.deepEqual(await self.receive(PATIENCE), tuple(atom('nodedown'), atom(OTHER)));
+      assert.equal((await self.receive(isExit(remote), TIMEOUT)).reason, Exit.noconnection);
+      assert.deepEqual(await self.receive(TIMEOUT), tuple(atom('nodedown'), atom(OTHER)));
       assert.deepEqual(node.nodes(), []);
     });
   });
@@ -66,23 +66,23 @@ for (const threads of [0, 1]) {
     await startNodeProgram(t, { name: OTHER, cookie, epmdPort, threads });
     await node.run(async (self) => {
       self.trapExit(true);
-      const [ends, killed, kept] = [await spawnThere(self), await spawnThere(self), await spawnThere(self)];
+      const [ends, killed, kept] = [await spawnRemote(self), await spawnRemote(self), await spawnRemote(self)];
       for (const pid of [ends, killed, kept]) self.link(pid);
       const ref = self.monitor(ends);
       self.unlink(kept);
       const reason = tuple(atom('why'), { because: ['x', 2n ** 70n] });
       self.send(ends, reason);
-      const down = await self.receive(isDown(ref), PATIENCE);
+      const down = await self.receive(isDown(ref), TIMEOUT);
       assert.deepEqual(down.reason, reason);
       assert.equal(down.ref, ref, 'the reference keeps its identity, so it can be a Map key');
-      assert.deepEqual((await self.receive(isExit(ends), PATIENCE)).reason, reason);
+      assert.deepEqual((await self.receive(isExit(ends), TIMEOUT)).reason, reason);
       self.exit(killed, Exit.kill);
-      assert.equal((await self.receive(isExit(killed), PATIENCE)).reason, Exit.killed);
+      assert.equal((await self.receive(isExit(killed), TIMEOUT)).reason, Exit.killed);
       const keptRef = self.monitor(kept);
       self.send(kept, atom('done'));
-      assert.equal((await self.receive(isDown(keptRef), PATIENCE)).reason, atom('done'));
+      assert.equal((await self.receive(isDown(keptRef), TIMEOUT)).reason, atom('done'));
       const again = self.monitor(kept);
-      assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+      assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
       assert.equal(await self.receive({ timeoutMs: 0, otherwise: 'nothing else' }), 'nothing else');
     });
   });
@@ -97,7 +97,7 @@ test('another node can spawn only the functions that the application registered'
     assert.equal(pid.nodeAtom, atom(OTHER));
     const ref = self.monitor(pid);
     self.send(pid, atom('seen'));
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, atom('seen'));
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, atom('seen'));
     for (const [module, fn] of [
       ['fixture', 'constructor'],
       ['node:fs', 'rmSync'],
@@ -122,11 +122,11 @@ test('net_kernel and rex are restarted after another node kills them', async (t)
           (await asked.processes()).find(({ registeredName }) => registeredName === atom(name))?.pid;
         await until(async () => (await find()) !== undefined);
         self.send(tuple(atom(name), atom(OTHER)), tuple(atom('$gen_call'), tuple(self.pid, atom('tag')), request));
-        await self.receive((message) => isTagged(message, atom('tag'), 2), PATIENCE);
+        await self.receive((message) => isTagged(message, atom('tag'), 2), TIMEOUT);
         const pid = (await find()) as Pid;
         const isEnd = isDown(self.monitor(pid));
         self.exit(pid, Exit.kill);
-        assert.equal((await self.receive(isEnd, PATIENCE)).reason, Exit.killed);
+        assert.equal((await self.receive(isEnd, TIMEOUT)).reason, Exit.killed);
       });
     }
   }
@@ -142,16 +142,16 @@ test('monitoring an unknown node or a node with a different cookie yields noconn
     epmd: { port: epmdPort },
   });
   t.after(() => stranger.stop());
-  const why: string[] = [];
-  node.on('unreachable', (_name, reason) => why.push(reason));
+  const reasons: string[] = [];
+  node.on('unreachable', (_name, reason) => reasons.push(reason));
   await node.run(async (self) => {
     for (const name of ['nobody@127.0.0.1', 'c@127.0.0.1']) {
       const ref = self.monitor(tuple(atom('x'), atom(name)));
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
     }
   });
   assert.equal(await node.connect('c@127.0.0.1'), false);
-  assert.ok(why.includes('bad_cookie'), why.join());
+  assert.ok(reasons.includes('bad_cookie'), reasons.join());
   assert.deepEqual(node.nodes(), []);
 });
 
@@ -172,7 +172,7 @@ test('a node fails to start with name_taken or port_in_use if its name or port i
 test('a starting node waits until its predecessor has released the name and the port', async (t) => {
   const epmdPort = await freePort();
   await startNode(t, epmdPort, 0);
-  const former = await startNodeProgram(t, { name: OTHER, cookie, epmdPort });
+  const predecessor = await startNodeProgram(t, { name: OTHER, cookie, epmdPort });
   const port = await freePort();
   const holder = createServer().listen(port, '127.0.0.1');
   await once(holder, 'listening');
@@ -182,7 +182,7 @@ test('a starting node waits until its predecessor has released the name and the 
   assert.equal(early, 'waits');
   holder.close();
   assert.equal(await Promise.race([starting, delay(500, 'waits')]), 'waits');
-  former.kill();
+  predecessor.kill();
   const node = await starting;
   t.after(() => node.stop());
   assert.equal(node.port, port);

@@ -13,23 +13,23 @@ import { unlessSoak } from '../../kit/soak.ts';
 
 /** Writes an application that has quorate installed, and returns its directory. */
 function createApplication(t: TestContext, files: Readonly<Record<string, string>>): string {
-  const folder = mkdtempSync(join(tmpdir(), 'application-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'application-'));
+  t.after(() => rmSync(directory, { recursive: true }));
   const all = { 'package.json': '{ "name": "application", "type": "module" }', ...files };
   for (const [path, text] of Object.entries(all)) {
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    writeFileSync(join(folder, path), text);
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), text);
   }
-  mkdirSync(join(folder, 'node_modules'), { recursive: true });
-  symlinkSync(packageRoot, join(folder, 'node_modules/quorate'));
-  return folder;
+  mkdirSync(join(directory, 'node_modules'), { recursive: true });
+  symlinkSync(packageRoot, join(directory, 'node_modules/quorate'));
+  return directory;
 }
 
-async function run(t: TestContext, folder: string, args: readonly string[]): Promise<string> {
+async function run(t: TestContext, directory: string, args: readonly string[]): Promise<string> {
   const program = startProgram(
     t,
     process.execPath,
-    args.map((arg) => (arg.startsWith('./') ? join(folder, arg) : arg)),
+    args.map((arg) => (arg.startsWith('./') ? join(directory, arg) : arg)),
   );
   await program.ended();
   return program.output();
@@ -92,30 +92,30 @@ const PACKAGES = [
 ];
 
 test('a module can be a file URL, an absolute path or an installed package', async (t) => {
-  const folder = createApplication(t, { ...PACKAGE, 'worker.js': WORKER });
-  const specifiers = [new URL(`file://${folder}/worker.js`).href, `${folder}/worker.js`, ...PACKAGES];
-  const output = await run(t, folder, ['./main.js', specifiers.join(' ')]);
+  const directory = createApplication(t, { ...PACKAGE, 'worker.js': WORKER });
+  const specifiers = [new URL(`file://${directory}/worker.js`).href, `${directory}/worker.js`, ...PACKAGES];
+  const output = await run(t, directory, ['./main.js', specifiers.join(' ')]);
   assert.equal(output.match(new RegExp(EVERYWHERE, 'gm'))?.length, specifiers.length, output);
   assert.doesNotMatch(output, /Warning/);
-  assert.match(await run(t, folder, ['./main.js', '@scope/many/jobs/other']), /^module_not_found /m);
+  assert.match(await run(t, directory, ['./main.js', '@scope/many/jobs/other']), /^module_not_found /m);
 });
 
 test('resolveFrom sets where packages are looked up', async (t) => {
   const elsewhere = createApplication(t, PACKAGE);
-  const folder = createApplication(t, { 'main.js': MAIN });
+  const directory = createApplication(t, { 'main.js': MAIN });
   const options = JSON.stringify({ resolveFrom: `file://${elsewhere}/` });
-  assert.match(await run(t, folder, ['./main.js', 'esm-only/worker', options]), EVERYWHERE);
-  assert.doesNotMatch(await run(t, folder, ['./main.js', 'esm-only/worker']), EVERYWHERE);
+  assert.match(await run(t, directory, ['./main.js', 'esm-only/worker', options]), EVERYWHERE);
+  assert.doesNotMatch(await run(t, directory, ['./main.js', 'esm-only/worker']), EVERYWHERE);
 });
 
 test('the error for a missing or failing module names that module, on every thread', async (t) => {
-  const folder = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("broken module")' });
-  const missing = await run(t, folder, ['./main.js', 'not-installed/worker']);
+  const directory = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("broken module")' });
+  const missing = await run(t, directory, ['./main.js', 'not-installed/worker']);
   assert.equal((missing.match(/^module_not_found .*cannot find not-installed\/worker/gm) ?? []).length, 3, missing);
   assert.match(missing, /^offload module_not_found offload: cannot find not-installed\/worker/m);
-  const bad = await run(t, folder, ['./main.js', `${folder}/bad.js`]);
+  const bad = await run(t, directory, ['./main.js', `${directory}/bad.js`]);
   assert.equal((bad.match(/^module_failed .*bad\.js: broken module/gm) ?? []).length, 3, bad);
-  const relative = await run(t, folder, ['./main.js', './bad.js'.replace('./', '../')]);
+  const relative = await run(t, directory, ['./main.js', './bad.js'.replace('./', '../')]);
   assert.equal((relative.match(/^badarg .*\.\.\/bad\.js/gm) ?? []).length, 3, relative);
 });
 
@@ -134,21 +134,21 @@ export async function load(url, context, next) {
 
 test('threads load TypeScript through the loader that the application was started with', async (t) => {
   const typed = WORKER.replace('self, owner, what', 'self: any, owner: any, what: any').replace('(n)', '(n: any)');
-  const folder = createApplication(t, {
+  const directory = createApplication(t, {
     ...LOADER,
     'main.ts': MAIN.replace('async (self)', 'async (self: any)'),
     'worker.ts': typed,
   });
-  const loader = `file://${folder}/loader.js`;
-  assert.match(await run(t, folder, ['--import', loader, './main.ts', `${folder}/worker.ts`]), EVERYWHERE);
+  const loader = `file://${directory}/loader.js`;
+  assert.match(await run(t, directory, ['--import', loader, './main.ts', `${directory}/worker.ts`]), EVERYWHERE);
   // Newer versions of Node.js strip types by default.
   const plain = process.allowedNodeEnvironmentFlags.has('--strip-types') ? ['--no-strip-types'] : [];
-  const without = await run(t, folder, [...plain, `${folder}/main.ts`, `${folder}/worker.ts`]);
+  const without = await run(t, directory, [...plain, `${directory}/main.ts`, `${directory}/worker.ts`]);
   assert.doesNotMatch(without, EVERYWHERE);
 });
 
 test('a bundled application can supply a thread entry that registers modules by name', async (t) => {
-  const folder = createApplication(t, {
+  const directory = createApplication(t, {
     'worker.js': WORKER,
     'thread.js': `
 import { createThreadEntry } from 'quorate/runtime';
@@ -159,25 +159,25 @@ import * as worker from './worker.js';
 ${MAIN.replace("...JSON.parse(more[0] ?? '{}')", "threadEntry: new URL('./thread.js', import.meta.url), modules: { worker }")}`,
   });
   assert.match(
-    await run(t, folder, ['./main.js', 'worker']),
+    await run(t, directory, ['./main.js', 'worker']),
     /^thread hello 0\nthread hello 1\nthread hello of its own\n/m,
   );
 });
 
 test('preloaded modules run before any process on each worker thread, and a failing one fails the start', async (t) => {
-  const folder = createApplication(t, {
+  const directory = createApplication(t, {
     'prepare.js': 'globalThis.prepared = "ready";',
     'bad.js': 'throw new Error("broken module")',
     'worker.js': WORKER.replace('[what,', '[globalThis.prepared ?? "not ready",'),
     'main.js': MAIN.replace('...JSON', 'preload: [new URL(process.argv.at(-1), import.meta.url)], ...JSON'),
   });
-  const output = await run(t, folder, ['./main.js', `${folder}/worker.js`, '{}', 'prepare.js']);
+  const output = await run(t, directory, ['./main.js', `${directory}/worker.js`, '{}', 'prepare.js']);
   assert.match(output, /^thread not ready 0\nthread ready 1\nthread ready of its own$/m);
-  assert.match(await run(t, folder, ['./main.js', `${folder}/worker.js`, '{}', 'bad.js']), /module_failed/);
+  assert.match(await run(t, directory, ['./main.js', `${directory}/worker.js`, '{}', 'bad.js']), /module_failed/);
 });
 
 test('a node fails to start, with the cause, if one of its threads cannot start', async (t) => {
-  const folder = createApplication(t, {
+  const directory = createApplication(t, {
     'throws.js': 'throw new Error("broken module")',
     'exits.js': 'process.exit(3)',
     'main.js': `
@@ -186,14 +186,14 @@ const url = new URL(process.argv[3], import.meta.url);
 const node = await LocalNode.start({ threads: 2, [process.argv[2]]: process.argv[2] === 'preload' ? [url] : url }).catch((error) => error);
 console.log(node.code, node.details.condition, node.details.why);`,
   });
-  const start = (option: string, module: string): Promise<string> => run(t, folder, ['./main.js', option, module]);
+  const start = (option: string, module: string): Promise<string> => run(t, directory, ['./main.js', option, module]);
   assert.match(await start('threadEntry', 'missing.js'), /^thread_ended thread_failed .*missing\.js/m);
   assert.match(await start('threadEntry', 'throws.js'), /^thread_ended thread_failed broken module/m);
   assert.match(await start('preload', 'exits.js'), /^thread_ended thread_failed .*code: 3/m);
 });
 
 test('a worker thread that loads the main module and would start a second node fails with an explanation', async (t) => {
-  const folder = createApplication(t, {
+  const directory = createApplication(t, {
     'main.js': `
 import { LocalNode } from 'quorate/runtime';
 export const double = (n) => 2 * n;
@@ -201,21 +201,21 @@ const node = await LocalNode.start({ threads: 1, logger: false });
 await node.offload(import.meta.url, 'double', [21]).catch((error) => console.log(error.code, error.message));
 await node.stop();`,
   });
-  assert.match(await run(t, folder, ['./main.js']), /^module_failed .*main\.js: LocalNode\.start: .*isMainThread/m);
+  assert.match(await run(t, directory, ['./main.js']), /^module_failed .*main\.js: LocalNode\.start: .*isMainThread/m);
 });
 
 test(
   'a node fails to start, naming the modules, if a thread never finishes loading them',
   { skip: unlessSoak },
   async (t) => {
-    const folder = createApplication(t, {
+    const directory = createApplication(t, {
       'endless.js': 'for (;;);',
       'main.js': `
 import { LocalNode } from 'quorate/runtime';
 const preload = [new URL('./endless.js', import.meta.url)];
 await LocalNode.start({ preload }).catch((error) => console.log(error.code, error.details.condition, error.details.modules));`,
     });
-    const output = await run(t, folder, ['./main.js']);
+    const output = await run(t, directory, ['./main.js']);
     assert.match(output, /QUORATE_SLOW_START\] .*endless\.js/);
     assert.match(output, /^thread_ended thread_start_timeout .*endless\.js$/m);
   },

@@ -8,7 +8,7 @@ import { equalTerms } from '../../../runtime/term/equal.ts';
 import { errorWith } from '../../kit/errors.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 for (const threads of [0, 2]) {
   describe(`offloaded work (threads: ${threads})`, () => {
@@ -70,14 +70,14 @@ for (const threads of [0, 2]) {
 
     test('a call is aborted when the calling process exits', () =>
       node.run(async (self) => {
-        let came: unknown;
+        let outcome: unknown;
         const [pid, ref] = self.spawnMonitor(async () => {
-          await offload(placed, 'loopAtOnce').catch((error: unknown) => (came = error));
+          await offload(placed, 'loopAtOnce').catch((error: unknown) => (outcome = error));
         });
         setTimeout(() => self.exit(pid, Exit.kill), 200);
-        assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+        assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
         assert.equal(await node.offload(placed, 'fibonacci', [10]), 55);
-        assert.ok(hasCode(came, 'aborted'));
+        assert.ok(hasCode(outcome, 'aborted'));
       }));
 
     test('a call rejects with thread_ended if its thread exits, and the next call succeeds', async () => {
@@ -88,13 +88,13 @@ for (const threads of [0, 2]) {
     if (threads > 0) {
       test('processes on worker threads get the results and errors of their offloaded calls', () =>
         node.run(async (self) => {
-          const came: unknown[] = [];
+          const outcome: unknown[] = [];
           for (const exported of ['fibonacci', 'fail', 'endThread', 'nope']) {
             await self.spawn(placed, 'offloadHere', [placed, exported, self.pid], { thread: 1 });
-            const [, result] = (await self.receive((m) => isTagged(m, atom('offloaded')), PATIENCE)) as unknown[];
-            came.push(result);
+            const [, result] = (await self.receive((m) => isTagged(m, atom('offloaded')), TIMEOUT)) as unknown[];
+            outcome.push(result);
           }
-          assert.deepEqual(came, [6765, 'too_far', 'thread_ended', 'undef']);
+          assert.deepEqual(outcome, [6765, 'too_far', 'thread_ended', 'undef']);
         }));
     }
   });

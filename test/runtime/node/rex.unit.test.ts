@@ -53,9 +53,9 @@ test(
     startRex(innerOf(self).scheduler, { host: { work: () => 7 } });
     await until(() => self.whereis('rex') !== undefined);
     const tag = [new ImproperList([atom('alias')], self.alias()), 'label'];
-    const nobody = self.spawn(() => undefined);
+    const deadPid = self.spawn(() => undefined);
     const request = tuple(atom('call'), atom('host'), atom('work'), [], self.pid);
-    self.send('rex', tuple(atom('$gen_call'), tuple(nobody, tag), request));
+    self.send('rex', tuple(atom('$gen_call'), tuple(deadPid, tag), request));
     assert.deepEqual(await self.receive({ timeoutMs: 10_000 }), tuple(tag, 7));
   }),
 );

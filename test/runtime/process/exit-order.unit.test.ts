@@ -12,7 +12,7 @@ for (const [where, how] of [
   test(`n1 gets the EXIT of a process on ${where} before its DOWN, after ${how}`, () =>
     simulate({ nodes: 2 }, async (cluster) => {
       const pid = await cluster.node(where).run((self) => self.spawn((other) => other.receive()));
-      const heard = cluster.node('n1').run(async (self) => {
+      const received = cluster.node('n1').run(async (self) => {
         self.trapExit(true);
         const ref = self.monitor(pid);
         self.link(pid);
@@ -20,6 +20,6 @@ for (const [where, how] of [
         return [isExit(pid)(await self.receive()), isDown(ref)(await self.receive())];
       });
       if (how !== 'its exit') await cluster.advance(100).then(() => cluster.crash(cluster.node(where)));
-      assert.deepEqual(await heard, [true, true]);
+      assert.deepEqual(await received, [true, true]);
     }));
 }

@@ -19,10 +19,10 @@ interface World {
   /** A live process. The next three fields are a dead process, a remote process and a registered process. */
   readonly alive: Pid;
   readonly dead: Pid;
-  readonly elsewhere: Pid;
+  readonly remote: Pid;
   readonly named: Pid;
   /** A reference created on another node. */
-  readonly farRef: Ref;
+  readonly remoteRef: Ref;
 }
 
 type Call = (api: Loose, world: World) => unknown;
@@ -46,7 +46,7 @@ const BOTH: readonly Row[] = [
   ['not_sendable', 'send a symbol', (api, { alive }) => api.send(alive, Symbol('s'))],
   ['not_sendable', 'send a cycle', (api, { alive }) => api.send(alive, cycle)],
   ['not_sendable', 'send an instance of a class', (api, { alive }) => api.send(alive, new Socket())],
-  ['not_sendable', 'send a function to another node', (api, { elsewhere }) => api.send(elsewhere, [() => 1])],
+  ['not_sendable', 'send a function to another node', (api, { remote }) => api.send(remote, [() => 1])],
   ['not_sendable', 'send a function to a dead process', (api, { dead }) => api.send(dead, () => 1)],
   ['badarg', 'send to a number', (api) => api.send(5, 'hello')],
   ['badarg', 'send to undefined', (api) => api.send(undefined, 'hello')],
@@ -69,7 +69,7 @@ const BOTH: readonly Row[] = [
   ['badarg', 'monitor with null for options', (api, { alive }) => api.monitor(alive, null)],
   ['badarg', 'monitor with an unknown kind of alias', (api, { alive }) => api.monitor(alive, { alias: 'sometimes' })],
   ['badarg', 'demonitor a pid', (api, { alive }) => api.demonitor(alive)],
-  ['badarg', 'demonitor a reference of another node', (api, { farRef }) => api.demonitor(farRef)],
+  ['badarg', 'demonitor a reference of another node', (api, { remoteRef }) => api.demonitor(remoteRef)],
   ['badarg', 'demonitor with a string for a flag', (api, { self }) => api.demonitor(self.makeRef(), { flush: 'yes' })],
   ['badarg', 'exit a number', (api) => api.exit(5, 'reason')],
   ['not_sendable', 'exit with a function for a reason', (api, { alive }) => api.exit(alive, () => 1)],
@@ -81,7 +81,7 @@ const BOTH: readonly Row[] = [
   ['badarg', 'register a number', (api, { alive }) => api.register(5, alive)],
   ['badarg', 'register a name that is too long', (api, { alive }) => api.register(LONG, alive)],
   ['badarg', 'register a dead process', (api, { dead }) => api.register('fresh', dead)],
-  ['badarg', 'register a process of another node', (api, { elsewhere }) => api.register('fresh', elsewhere)],
+  ['badarg', 'register a process of another node', (api, { remote }) => api.register('fresh', remote)],
   ['badarg', 'register a string as a pid', (api) => api.register('fresh', 'me')],
   ['badarg', 'unregister an unregistered name', (api) => api.unregister('nobody')],
   ['badarg', 'unregister a pid', (api, { alive }) => api.unregister(alive)],
@@ -138,7 +138,7 @@ const BOTH: readonly Row[] = [
   [
     'notsup',
     'spawn a module that the other node has not registered',
-    (api, { elsewhere }) => api.spawn('m', 'f', [], { node: elsewhere.nodeAtom }),
+    (api, { remote }) => api.spawn('m', 'f', [], { node: remote.nodeAtom }),
   ],
   ['badarg', 'spawn on a node that is a number', (api) => api.spawn('m', 'f', [], { node: 5 })],
   ['badarg', 'sendAfter with a string for a delay', (api, { alive }) => api.sendAfter('soon', alive, 'hello')],
@@ -147,9 +147,9 @@ const BOTH: readonly Row[] = [
   ['not_sendable', 'sendAfter with a function', (api, { alive }) => api.sendAfter(1, alive, () => 1)],
   ['badarg', 'cancel a timer by a number', (api) => api.cancelTimer(5)],
   ['badarg', 'processInfo of a number', (api) => api.processInfo(5)],
-  ['badarg', 'processInfo of a process of another node', (api, { elsewhere }) => api.processInfo(elsewhere)],
+  ['badarg', 'processInfo of a process of another node', (api, { remote }) => api.processInfo(remote)],
   ['badarg', 'isAlive of a name', (api) => api.isAlive('taken')],
-  ['badarg', 'isAlive of a process of another node', (api, { elsewhere }) => api.isAlive(elsewhere)],
+  ['badarg', 'isAlive of a process of another node', (api, { remote }) => api.isAlive(remote)],
   ['badarg', 'monitor a node that is a number', (api) => api.monitorNode(5, true)],
   ['badarg', 'monitor a node with a string', (api) => api.monitorNode('n@127.0.0.1', 'yes')],
 ];
@@ -220,12 +220,12 @@ describe('invalid arguments', () => {
       const alive = self.spawn(waiting);
       const named = self.spawn(waiting, { name: 'taken' });
       const dead = self.spawn(() => 1);
-      const elsewhere = other.spawn(waiting);
-      const farRef = await other.run((there) => there.makeRef());
+      const remote = other.spawn(waiting);
+      const remoteRef = await other.run((there) => there.makeRef());
       await node.connect(other.nodeAtom);
       const gone = self.monitor(dead);
       await self.receive(quorate.isDown(gone));
-      await fn({ self, alive, dead, elsewhere, named, farRef });
+      await fn({ self, alive, dead, remote, named, remoteRef });
       for (const pid of [alive, named]) self.exit(pid, atom('kill'));
     });
 

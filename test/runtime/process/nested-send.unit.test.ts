@@ -8,24 +8,24 @@ import { until } from '../../kit/wait.ts';
 for (const threads of [0, 1])
   test(`a getter that sends a message during encoding causes no message loss (threads: ${threads})`, async (t) => {
     const common = { cookie: 's', epmd: { port: await freePort() }, logger: false } as const;
-    const near = await LocalNode.start({ ...common, name: 'near@127.0.0.1', threads });
-    const far = await LocalNode.start({ ...common, name: 'far@127.0.0.1', threads: 0 });
-    t.after(() => Promise.all([near.stop(), far.stop()]));
-    assert.ok(await near.connect(far.name));
+    const local = await LocalNode.start({ ...common, name: 'near@127.0.0.1', threads });
+    const remote = await LocalNode.start({ ...common, name: 'far@127.0.0.1', threads: 0 });
+    t.after(() => Promise.all([local.stop(), remote.stop()]));
+    assert.ok(await local.connect(remote.name));
     const got: unknown[] = [];
-    const pid = far.spawn(async (self) => {
+    const pid = remote.spawn(async (self) => {
       for (;;) got.push(await self.receive());
     });
     const sending = (value: unknown): object => ({
       get field() {
-        near.send(pid, 'inner');
-        near.scheduler.outside.hurry(far.nodeAtom);
+        local.send(pid, 'inner');
+        local.scheduler.outside.flush(remote.nodeAtom);
         return value;
       },
     });
-    near.send(pid, 'first');
-    near.send(pid, sending(1));
-    assert.throws(() => near.send(pid, sending(Symbol())), { code: 'not_sendable' });
+    local.send(pid, 'first');
+    local.send(pid, sending(1));
+    assert.throws(() => local.send(pid, sending(Symbol())), { code: 'not_sendable' });
     await until(() => got.length >= 4);
     assert.deepEqual(got.slice(0, 4), ['first', { field: 1 }, 'inner', 'inner']);
   });

@@ -238,8 +238,8 @@ test(
 test(
   'the search for the DOWN of the latest monitor skips older messages, even if the preceding one was removed',
   inProcess(async (self) => {
-    let looks = 0;
-    const watched = new Proxy({}, { getPrototypeOf: () => (looks++, null) });
+    let inspections = 0;
+    const watched = new Proxy({}, { getPrototypeOf: () => (inspections++, null) });
     innerOf(self).scheduler.find(self.pid)?.deliver(watched);
     self.send(self.pid, 'last');
     const [gone, ref] = self.spawnMonitor(() => undefined);
@@ -250,8 +250,8 @@ test(
     const latest = self.monitor(gone);
     await until(() => self.messageQueueLen === 3);
     self.demonitor(latest, { flush: true });
-    assert.deepEqual([looks, self.messageQueueLen], [0, 2]);
+    assert.deepEqual([inspections, self.messageQueueLen], [0, 2]);
     await self.receive(isDown(earlier), { timeoutMs: 5000 });
-    assert.ok(looks > 0, 'the test detects a scan of the mailbox');
+    assert.ok(inspections > 0, 'the test detects a scan of the mailbox');
   }),
 );

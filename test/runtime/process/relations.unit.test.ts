@@ -253,14 +253,14 @@ test(
   inProcess(async (self) => {
     const { scheduler } = innerOf(self);
     const node = atom('far@host');
-    const far = new Pid(node, 1, 0, 1);
+    const remote = new Pid(node, 1, 0, 1);
     const refOf = (i: number): Ref => new Ref(node, 1, i, 0, 0);
     const [named, other] = [self.spawn(waits, { name: 'moves' }), self.spawn(waits)];
-    scheduler.relations.onMonitor(far, atom('moves'), refOf(1));
-    scheduler.relations.onMonitor(far, other, refOf(2));
-    const looks = mock.method(scheduler.find(other)?.watchers as Map<unknown, unknown>, 'delete');
+    scheduler.relations.onMonitor(remote, atom('moves'), refOf(1));
+    scheduler.relations.onMonitor(remote, other, refOf(2));
+    const deletes = mock.method(scheduler.find(other)?.watchers as Map<unknown, unknown>, 'delete');
     self.unregister('moves');
     scheduler.relations.onDemonitor(atom('moves'), refOf(1));
-    assert.deepEqual([scheduler.find(named)?.watchers?.size, looks.mock.callCount()], [0, 0]);
+    assert.deepEqual([scheduler.find(named)?.watchers?.size, deletes.mock.callCount()], [0, 0]);
   }),
 );

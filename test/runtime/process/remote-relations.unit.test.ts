@@ -6,15 +6,15 @@ import { atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
-import { FarRelations } from '../../../runtime/thread/far-relations.ts';
+import { RemoteRelationTracker } from '../../../runtime/thread/far-relations.ts';
 
 test("remote links and monitors get noproc, not the thread's reason, for a process that exited before its thread", () => {
-  const [here, there] = [atom('here@host'), atom('there@host')];
-  const [living, dead, from] = [new Pid(here, 1, 1, 1), new Pid(here, 2, 1, 1), new Pid(there, 1, 0, 1)];
-  const relations = new FarRelations((pid) => pid === living);
+  const [localNode, remoteNode] = [atom('here@host'), atom('there@host')];
+  const [living, dead, from] = [new Pid(localNode, 1, 1, 1), new Pid(localNode, 2, 1, 1), new Pid(remoteNode, 1, 0, 1)];
+  const relations = new RemoteRelationTracker((pid) => pid === living);
   for (const to of [living, dead]) {
-    relations.onIncoming(1, there, { kind: 'link', from, to });
-    relations.onIncoming(1, there, { kind: 'monitor', from, to, ref: new Ref(there, 1, to.id, 0, 0) });
+    relations.onIncoming(1, remoteNode, { kind: 'link', from, to });
+    relations.onIncoming(1, remoteNode, { kind: 'monitor', from, to, ref: new Ref(remoteNode, 1, to.id, 0, 0) });
   }
   const reasons = Array.from(
     relations.take(1, Exit.killed),

@@ -63,9 +63,9 @@ test(
 test(
   'a monitor of the name undefined fires at once, and a message to that name is dropped',
   inProcess(async (self) => {
-    const nobody = tuple(undefined, self.nodeAtom) as unknown as Parameters<Self['monitor']>[0];
-    const ref = self.monitor(nobody);
-    self.send(nobody, 1);
+    const unnamed = tuple(undefined, self.nodeAtom) as unknown as Parameters<Self['monitor']>[0];
+    const ref = self.monitor(unnamed);
+    self.send(unnamed, 1);
     const [down, ...rest] = await drain(self);
     assert.ok(isDown(ref)(down) && down.reason === Exit.noproc);
     assert.deepEqual([...(down.object as readonly unknown[])], [undefined, self.nodeAtom]);

@@ -21,7 +21,7 @@ import type { Signal, SpawnRequestSignal } from '../../../runtime/term/signal.ts
 import { inProcess } from '../../kit/scheduler.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 for (const threads of [0, 2]) {
   describe(`spawn requests, ${threads} worker threads`, () => {
@@ -37,11 +37,11 @@ for (const threads of [0, 2]) {
         self.spawn(
           (own) => void own.spawnRequest(placed, 'blockOnMessage', [self.pid], { thread, link: true, name: 'left' }),
         );
-        assert.equal(await self.receive(PATIENCE), atom('ready'));
+        assert.equal(await self.receive(TIMEOUT), atom('ready'));
         const isEnd = isDown(self.monitor('left'));
         self.send('left', 0);
         self.send('left', 'end');
-        assert.equal((await self.receive(isEnd, PATIENCE)).reason, Exit.normal);
+        assert.equal((await self.receive(isEnd, TIMEOUT)).reason, Exit.normal);
       }));
 
     test('the spawn reply precedes the DOWN and the EXIT of a child that exits at once', () =>
@@ -49,11 +49,11 @@ for (const threads of [0, 2]) {
         self.trapExit(true);
         const options = { thread, link: true, monitor: { tag: atom('gone') } };
         const ref = self.spawnRequest(placed, 'exitNow', [atom('quick')], options);
-        const answer = await self.receive(PATIENCE);
+        const answer = await self.receive(TIMEOUT);
         assert.ok(isTagged(answer, atom('spawn_reply'), 4));
         const pid = answer[3] as Pid;
         assert.deepEqual([...answer], [atom('spawn_reply'), ref, atom('ok'), pid]);
-        const rest = [await self.receive(PATIENCE), await self.receive(PATIENCE)];
+        const rest = [await self.receive(TIMEOUT), await self.receive(TIMEOUT)];
         const down = rest.find((message) => isDown(ref)(message));
         assert.ok(isTuple(down) && down[0] === atom('gone') && down[4] === atom('quick'));
         assert.equal(rest.find(isExit(pid))?.reason, atom('quick'));
@@ -65,10 +65,10 @@ for (const threads of [0, 2]) {
         self.spawnRequest(placed, 'waitFor', [], { thread, reply: 'errorOnly' });
         self.spawnRequest(placed, 'not there', [], { thread, reply: 'successOnly' });
         const failed = self.spawnRequest(placed, 'not there', [], { thread, reply: 'errorOnly', replyTag: 'mine' });
-        assert.deepEqual(await self.receive(PATIENCE), tuple('mine', failed, atom('error'), atom('undef')));
-        const told = self.spawnRequest(placed, 'waitFor', [], { thread });
-        const answer = (await self.receive(PATIENCE)) as readonly unknown[];
-        assert.equal(told.equals(answer[1]), true);
+        assert.deepEqual(await self.receive(TIMEOUT), tuple('mine', failed, atom('error'), atom('undef')));
+        const withReply = self.spawnRequest(placed, 'waitFor', [], { thread });
+        const answer = (await self.receive(TIMEOUT)) as readonly unknown[];
+        assert.equal(withReply.equals(answer[1]), true);
         assert.equal(self.processInfo().messageQueueLen, 0);
       }));
 
@@ -77,7 +77,7 @@ for (const threads of [0, 2]) {
         for (const wrong of [{ reply: 'maybe' }, { monitor: { alias: 'sometimes' } }] as unknown as { reply: 'no' }[]) {
           const ref = self.spawnRequest(placed, 'waitFor', [], wrong);
           const refused = tuple(atom('spawn_reply'), ref, atom('error'), atom('badopt'));
-          assert.deepEqual(await self.receive(PATIENCE), refused);
+          assert.deepEqual(await self.receive(TIMEOUT), refused);
         }
         assert.throws(
           () => self.spawnRequest(5 as unknown as string, 'waitFor'),
@@ -92,7 +92,7 @@ for (const threads of [0, 2]) {
     test('spawnMonitor by module never misses the exit of the child', () =>
       node.run(async (self) => {
         const [pid, ref] = await self.spawnMonitor(placed, 'exitNow', [atom('quick')], { thread });
-        const down = await self.receive(isDown(ref), PATIENCE);
+        const down = await self.receive(isDown(ref), TIMEOUT);
         assert.equal(down.reason, atom('quick'));
         assert.ok(pid.equals(down.object));
         assert.deepEqual(self.processInfo().monitors, []);
@@ -105,7 +105,7 @@ for (const threads of [0, 2]) {
         assert.equal(self.processInfo().monitors.length, 1);
         self.send(ref, 'reply');
         self.send(ref, 'late');
-        assert.equal(await self.receive(PATIENCE), 'reply');
+        assert.equal(await self.receive(TIMEOUT), 'reply');
         self.exit(pid, Exit.kill);
         assert.equal(await self.processInfo(pid), undefined);
         assert.equal(self.processInfo().messageQueueLen, 0);
@@ -136,7 +136,7 @@ describe('between threads', () => {
     node.run(async (self) => {
       const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 1 });
       self.send(pid, [float(2), 2, 2.5]);
-      const [, values] = (await self.receive(isTuple, PATIENCE)) as unknown as readonly [Pid, unknown[]];
+      const [, values] = (await self.receive(isTuple, TIMEOUT)) as unknown as readonly [Pid, unknown[]];
       assert.ok(values[0] instanceof Float && values[0].value === 2);
       assert.deepEqual(values.slice(1), [2, 2.5]);
       self.exit(pid, Exit.kill);
@@ -160,7 +160,7 @@ describe('between threads', () => {
   test("a pending processInfo resolves to undefined when the target's thread dies", async () => {
     await node.run(async (self) => {
       const busy = await self.spawn(placed, 'loopForever', [self.pid], { thread: 2 });
-      await self.receive((message) => message === atom('looping'), PATIENCE);
+      await self.receive((message) => message === atom('looping'), TIMEOUT);
       const asked = self.processInfo(busy);
       node.killThread(2);
       assert.equal(await asked, undefined);

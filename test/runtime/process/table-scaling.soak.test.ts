@@ -3,25 +3,25 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Admission } from '../../../kv/bucket/admission.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
-import { Line } from '../../../runtime/fifo.ts';
+import { FifoSet } from '../../../runtime/fifo.ts';
 import { atom, Exit, type Self } from '../../../runtime/index.ts';
 import { SteadyMap } from '../../../runtime/steady-map.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
-import { FarRelations } from '../../../runtime/thread/far-relations.ts';
+import { RemoteRelationTracker } from '../../../runtime/thread/far-relations.ts';
 import { Groups } from '../../../supervisors/registry/pg-groups.ts';
-import { costOf } from '../../kit/cost.ts';
-import { heapKept } from '../../kit/heap.ts';
+import { cpuTimeOf } from '../../kit/cost.ts';
+import { retainedHeap } from '../../kit/heap.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 
 /** Just above a size at which a Map grows, so that the Map can accumulate many deleted entries before it rehashes. */
 const MANY = 17_000;
 const idle = (self: Self): Promise<unknown> => self.receive();
 
-function assertSteady(stays: (i: number) => unknown, comesAndGoes: () => unknown): void {
-  const cost = (): number => costOf(() => Array.from({ length: MANY }, comesAndGoes));
+function assertSteady(addEntry: (i: number) => unknown, addAndRemove: () => unknown): void {
+  const cost = (): number => cpuTimeOf(() => Array.from({ length: MANY }, addAndRemove));
   const alone = cost();
-  for (let i = 0; i < MANY; i++) stays(i);
+  for (let i = 0; i < MANY; i++) addEntry(i);
   const beside = cost();
   assert.ok(beside < 5 * alone + 20, `${alone} ms with an empty table, ${beside} ms with a full table`);
 }
@@ -75,21 +75,21 @@ test(
 );
 
 test('tracking a remote link stays fast among many remote monitors', () => {
-  const there = atom('there@host');
-  const [to, from] = [new Pid(atom('here@host'), 1, 1, 1), new Pid(there, 1, 0, 1)];
-  const relations = new FarRelations(() => true);
+  const remoteNode = atom('there@host');
+  const [to, from] = [new Pid(atom('here@host'), 1, 1, 1), new Pid(remoteNode, 1, 0, 1)];
+  const relations = new RemoteRelationTracker(() => true);
   assertSteady(
-    (i) => relations.onIncoming(1, there, { kind: 'monitor', from, to, ref: new Ref(there, 1, i, 0, 0) }),
+    (i) => relations.onIncoming(1, remoteNode, { kind: 'monitor', from, to, ref: new Ref(remoteNode, 1, i, 0, 0) }),
     () => [
-      relations.onIncoming(1, there, { kind: 'link', from, to }),
-      relations.onIncoming(1, there, { kind: 'unlink', from, to, id: null }),
+      relations.onIncoming(1, remoteNode, { kind: 'link', from, to }),
+      relations.onIncoming(1, remoteNode, { kind: 'unlink', from, to, id: null }),
     ],
   );
 });
 
 test('draining the operations that wait for a proposer takes linear time', () => {
   const cost = (count: number): number =>
-    costOf(() => {
+    cpuTimeOf(() => {
       let hasQuorum = true;
       const admission = new Admission(() => hasQuorum);
       const operations = Array.from({ length: count }, () => ({ kind: 'read', key: 'key' }) as Operation);
@@ -102,24 +102,24 @@ test('draining the operations that wait for a proposer takes linear time', () =>
 });
 
 test('a FifoSet returns its oldest element after any deletions and reinsertions', () => {
-  const [line, a, b, c] = [new Line<object>(), {}, {}, {}];
-  const firstAfter = (gone: object): object | undefined => (line.delete(gone), line.first);
-  line.add(a).add(b).add(c);
+  const [fifo, a, b, c] = [new FifoSet<object>(), {}, {}, {}];
+  const firstAfter = (gone: object): object | undefined => (fifo.delete(gone), fifo.first);
+  fifo.add(a).add(b).add(c);
   assert.ok(firstAfter(b) === a && firstAfter(a) === c);
-  line.add(a);
-  assert.ok(firstAfter(c) === a && firstAfter(a) === undefined && line.add(b).first === b);
-  line.clear();
-  assert.ok(line.add(c).first === c);
+  fifo.add(a);
+  assert.ok(firstAfter(c) === a && firstAfter(a) === undefined && fifo.add(b).first === b);
+  fifo.clear();
+  assert.ok(fifo.add(c).first === c);
 });
 
 test('deleted keys of a SteadyMap use no memory', () => {
   const map = new SteadyMap<number, object>();
   map.set(-1, map);
-  const before = heapKept();
+  const before = retainedHeap();
   for (let i = 0; i < 500_000; i++) {
     map.set(i, map);
     map.delete(i);
   }
-  assert.ok(heapKept() - before < 2 ** 20);
+  assert.ok(retainedHeap() - before < 2 ** 20);
   assert.equal(map.size, 1);
 });

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { realEnv } from '../../../runtime/env.ts';
 import { Exit, isDown, isTuple, LocalNode, type Self } from '../../../runtime/index.ts';
 import { TimerQueue } from '../../../runtime/process/timers.ts';
-import { heapKept } from '../../kit/heap.ts';
+import { retainedHeap } from '../../kit/heap.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 
 const DAY_MS = 86_400_000;
@@ -35,12 +35,12 @@ test('repeatedly resetting a long timeout leaks no memory, and the other timers 
   const { queue, pass } = createQueue();
   const fired: number[] = [];
   for (const days of [3, 1, 2]) queue.add(days * DAY_MS, () => fired.push(days));
-  const before = heapKept();
+  const before = retainedHeap();
   for (let i = 0; i < 200_000; i++) {
     pass(1);
     queue.cancel(queue.add(DAY_MS, assert.fail));
   }
-  const grown = heapKept() - before;
+  const grown = retainedHeap() - before;
   assert.ok(grown < 2_000_000, `the heap grew by ${grown} bytes`);
   pass(3 * DAY_MS);
   assert.deepEqual(fired, [1, 2, 3]);
@@ -74,9 +74,9 @@ test('a timer can be cancelled from another thread', async (t) => {
 test(
   'a chain of processes that each spawn the next does not retain the exited ones',
   inProcess(async (self) => {
-    const before = heapKept();
+    const before = retainedHeap();
     const next = (own: Self, left: number): unknown =>
-      left === 0 ? own.send(self.pid, heapKept() - before) : own.spawn((other) => next(other, left - 1));
+      left === 0 ? own.send(self.pid, retainedHeap() - before) : own.spawn((other) => next(other, left - 1));
     next(self, 50_000);
     const grown = (await self.receive()) as number;
     assert.ok(grown < 5_000_000, `the heap grew by ${grown} bytes`);

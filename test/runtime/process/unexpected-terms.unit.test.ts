@@ -14,12 +14,12 @@ test('an unsendable exit reason reaches another thread as a string', async (t) =
   t.after(() => node.stop());
   await node.run(async (self) => {
     self.trapExit(true);
-    const far = await self.spawn(placed, 'waitFor', [], { thread: 1, link: true });
+    const onWorker = await self.spawn(placed, 'waitFor', [], { thread: 1, link: true });
     self.spawn((own: Self) => {
-      own.link(far);
+      own.link(onWorker);
       node.scheduler.terminate(node.scheduler.find(own.pid) ?? assert.fail(), ['odd', Symbol('no term')]);
     });
-    assert.match((await self.receive(isExit(far), { timeoutMs: 30_000 })).reason as string, /odd/);
+    assert.match((await self.receive(isExit(onWorker), { timeoutMs: 30_000 })).reason as string, /odd/);
   });
 });
 
@@ -47,8 +47,9 @@ test('an error with a large cause keeps its class in a crash report from another
   t.after(() => node.stop());
   const report = new Promise<CrashReport>((resolve) => t.after(subscribe(crashChannel, resolve)));
   await node.run(async (self) => {
-    const far = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
-    for (const message of [new TypeError('upload', { cause: new Uint8Array(1e6) }), 'now']) self.send(far, message);
+    const onWorker = await self.spawn(placed, 'throwMessage', [], { thread: 1 });
+    for (const message of [new TypeError('upload', { cause: new Uint8Array(1e6) }), 'now'])
+      self.send(onWorker, message);
   });
   assert.ok((await report).error instanceof TypeError);
 });

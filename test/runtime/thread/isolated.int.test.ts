@@ -7,7 +7,7 @@ import { pidThread } from '../../../runtime/term/pid.ts';
 import { until } from '../../kit/wait.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 const isLooping = (message: unknown): boolean => message === atom('looping');
 
@@ -33,16 +33,16 @@ describe('isolated processes', () => {
       const bystander = await isolated(self, 'echo', self.pid);
       const pid = await self.spawn(placed, 'loopForever', [self.pid], { isolated: true, link: true, name: 'looper' });
       const ref = self.monitor(pid);
-      await self.receive(isLooping, PATIENCE);
+      await self.receive(isLooping, TIMEOUT);
       assert.ok(pidThread(pid) > 2 && pidThread(pid) !== pidThread(bystander));
       self.exit(pid, Exit.kill);
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
-      assert.equal((await self.receive(isExit(pid), PATIENCE)).reason, Exit.killed);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
+      assert.equal((await self.receive(isExit(pid), TIMEOUT)).reason, Exit.killed);
       assert.equal(self.whereis('looper'), undefined);
       const again = self.monitor(pid);
-      assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+      assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
       self.send(bystander, 'still here');
-      assert.equal(((await self.receive(PATIENCE)) as readonly unknown[])[1], 'still here');
+      assert.equal(((await self.receive(TIMEOUT)) as readonly unknown[])[1], 'still here');
       self.exit(bystander, Exit.kill);
     }),
   );
@@ -53,7 +53,7 @@ describe('isolated processes', () => {
       const pid = await isolated(self, 'throwNull');
       const ref = self.monitor(pid);
       self.send(pid, 'now');
-      assert.ok(isTagged((await self.receive(isDown(ref), PATIENCE)).reason, atom('thread_exit'), 2));
+      assert.ok(isTagged((await self.receive(isDown(ref), TIMEOUT)).reason, atom('thread_exit'), 2));
     }),
   );
 
@@ -63,7 +63,7 @@ describe('isolated processes', () => {
       const pid = await isolated(self, 'loopAtOnce');
       const ref = self.monitor(pid);
       self.exit(pid, Exit.kill);
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
     }),
   );
 
@@ -73,11 +73,11 @@ describe('isolated processes', () => {
       self.trapExit(true);
       const pid = await isolated(self, 'takeDownThread', self.pid, 'loop');
       const ref = self.monitor(pid);
-      await self.receive(PATIENCE);
+      await self.receive(TIMEOUT);
       self.send(pid, 'now');
       self.exit(pid, Exit.kill);
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
-      assert.equal((await self.receive(isExit(pid), PATIENCE)).reason, Exit.killed);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
+      assert.equal((await self.receive(isExit(pid), TIMEOUT)).reason, Exit.killed);
     }),
   );
 
@@ -85,9 +85,9 @@ describe('isolated processes', () => {
     'a process on a worker thread can spawn and kill an isolated process',
     inNode(async (self) => {
       const owner = await self.spawn(placed, 'isolateAndKill', [placed, self.pid], { thread: 2 });
-      await self.receive(isLooping, PATIENCE);
+      await self.receive(isLooping, TIMEOUT);
       self.send(owner, 'kill');
-      const [, reason] = (await self.receive((message) => isTagged(message, atom('killed_it')), PATIENCE)) as unknown[];
+      const [, reason] = (await self.receive((message) => isTagged(message, atom('killed_it')), TIMEOUT)) as unknown[];
       assert.equal(reason, Exit.killed);
     }),
   );
@@ -97,13 +97,13 @@ describe('isolated processes', () => {
     inNode(async (self) => {
       const first = await isolated(self, 'count', self.pid, 5000);
       const ref = self.monitor(first);
-      for (let i = 0; i < 5000; i++) assert.equal(await self.receive(PATIENCE), i);
-      const { reason } = await self.receive(isDown(ref), PATIENCE);
+      for (let i = 0; i < 5000; i++) assert.equal(await self.receive(TIMEOUT), i);
+      const { reason } = await self.receive(isDown(ref), TIMEOUT);
       assert.ok(reason === atom('counted') || reason === Exit.noproc);
       const waiting = await isolated(self, 'exitWith');
       const why = self.monitor(waiting);
       self.send(waiting, ['bye']);
-      assert.deepEqual((await self.receive(isDown(why), PATIENCE)).reason, ['bye']);
+      assert.deepEqual((await self.receive(isDown(why), TIMEOUT)).reason, ['bye']);
       await until(async () => (await node.stats()).length === 3);
       const later = await isolated(self, 'exitWith');
       assert.ok(!later.equals(first) && !later.equals(waiting));
@@ -115,14 +115,14 @@ describe('isolated processes', () => {
     'the thread of an isolated process keeps running while the children that it spawned there are alive',
     inNode(async (self) => {
       const pid = await isolated(self, 'withChild', self.pid);
-      const [, child] = (await self.receive((m) => isTagged(m, atom('child')), PATIENCE)) as [unknown, Pid];
+      const [, child] = (await self.receive((m) => isTagged(m, atom('child')), TIMEOUT)) as [unknown, Pid];
       const parentRef = self.monitor(pid);
       const childRef = self.monitor(child);
       self.send(pid, 'end');
-      assert.equal((await self.receive(isDown(parentRef), PATIENCE)).reason, Exit.normal);
+      assert.equal((await self.receive(isDown(parentRef), TIMEOUT)).reason, Exit.normal);
       assert.notEqual(await self.processInfo(child), undefined);
       self.send(child, 'enough');
-      assert.equal((await self.receive(isDown(childRef), PATIENCE)).reason, 'enough');
+      assert.equal((await self.receive(isDown(childRef), TIMEOUT)).reason, 'enough');
     }),
   );
 
@@ -138,7 +138,7 @@ describe('isolated processes', () => {
       assert.ok(isTagged(reason, atom('thread_exit'), 2), String(reason));
       assert.match(String(reason[1]), /ERR_WORKER_OUT_OF_MEMORY/);
       self.send(other, 'alive');
-      assert.equal(((await self.receive(PATIENCE)) as readonly unknown[])[1], 'alive');
+      assert.equal(((await self.receive(TIMEOUT)) as readonly unknown[])[1], 'alive');
       self.exit(other, Exit.kill);
       await until(async () => lost.length === 1);
       assert.deepEqual(lost, [[pidThread(pid), 'lost']]);
@@ -165,8 +165,7 @@ describe('isolated processes', () => {
       assert.equal(new Set(pids.map(pidThread)).size, 10);
       const refs = pids.map((pid) => self.monitor(pid));
       for (const [index, pid] of pids.entries()) self.send(pid, index);
-      for (const [index, ref] of refs.entries())
-        assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, index);
+      for (const [index, ref] of refs.entries()) assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, index);
       await until(async () => (await node.stats()).length === 3);
     }),
   );

@@ -10,10 +10,10 @@ import { createSharedTable, isAliveIn, ProcessTable } from '../../../runtime/pro
 import { pidThread } from '../../../runtime/term/pid.ts';
 import { beforeTimer, until } from '../../kit/wait.ts';
 
-const LEAVING = new URL('../../fixtures/leaving.js', import.meta.url).href;
+const EXITING = new URL('../../fixtures/leaving.js', import.meta.url).href;
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const ISOLATED = { isolated: true };
-const SOON_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 async function onNode(fn: (self: Self, node: LocalNode) => Promise<unknown>, preload: string[] = []): Promise<void> {
   const node = await LocalNode.start({ threads: 1, logger: false, preload });
@@ -22,7 +22,7 @@ async function onNode(fn: (self: Self, node: LocalNode) => Promise<unknown>, pre
 
 test('a monitor created while a thread dies fires only after the names of that thread are free', () =>
   onNode(async (self) => {
-    const pid = await self.spawn(LEAVING, 'quit', [], { thread: 1, name: 'quits' });
+    const pid = await self.spawn(EXITING, 'quit', [], { thread: 1, name: 'quits' });
     self.send(pid, 'go');
     do {
       await nextTurn();
@@ -33,24 +33,24 @@ test('a monitor created while a thread dies fires only after the names of that t
 
 test('the thread of an exited isolated process ends even if its last message started an endless loop', () =>
   onNode(async (self) => {
-    const pid = await self.spawn(LEAVING, 'spin', [], ISOLATED);
+    const pid = await self.spawn(EXITING, 'spin', [], ISOLATED);
     await until(async () => (await self.processInfo(pid))?.status === 'waiting');
     const ref = self.monitor(pid);
     self.send(pid, 'go');
     self.exit(pid, Exit.shutdown);
     await self.receive(isDown(ref));
-    assert.equal(await beforeTimer(SOON_MS, self.processInfo(pid)), undefined);
+    assert.equal(await beforeTimer(TIMEOUT_MS, self.processInfo(pid)), undefined);
   }));
 
 test('a child is still spawned if the isolated process that requested it returns at once', (t) =>
   onNode(async (self, node) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-'));
-    t.after(() => rmSync(folder, { recursive: true }));
-    await self.spawn(RACING, 'holdThread', [join(folder, 'one')], { thread: 1 });
-    const [parent, ref] = await self.spawnMonitor(LEAVING, 'leaveChild', [], ISOLATED);
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-'));
+    t.after(() => rmSync(directory, { recursive: true }));
+    await self.spawn(RACING, 'holdThread', [join(directory, 'one')], { thread: 1 });
+    const [parent, ref] = await self.spawnMonitor(EXITING, 'leaveChild', [], ISOLATED);
     await self.receive(isDown(ref));
     await self.processInfo(parent);
-    writeFileSync(join(folder, 'one.go'), '');
+    writeFileSync(join(directory, 'one.go'), '');
     await until(async () => (await node.stats()).map(({ thread }) => thread).join() === '0,1');
     assert.ok((await node.processes()).some(({ registeredName }) => registeredName?.name === 'child'));
   }));
@@ -65,15 +65,15 @@ test('processes can be listed while a thread is blocked, and thread numbers are 
     await until(() => node.silentMs(pidThread(killed)) >= 1000);
     self.exit(killed, Exit.kill);
     await lost();
-    assert.ok((await beforeTimer(SOON_MS, node.processes())).length > 0);
+    assert.ok((await beforeTimer(TIMEOUT_MS, node.processes())).length > 0);
     self.exit(stuck, Exit.kill);
     await lost();
-    const next = await Promise.all([1, 2, 3].map(() => self.spawn(LEAVING, 'stay', [], ISOLATED)));
+    const next = await Promise.all([1, 2, 3].map(() => self.spawn(EXITING, 'stay', [], ISOLATED)));
     assert.deepEqual(next.map(pidThread).sort(), [stuck, brief, killed].map(pidThread));
   }));
 
 test('an isolated thread survives the exit of a process that its module spawned while loading', async () => {
-  for (const preload of [[], [LEAVING]]) await onNode((self) => self.spawn(LEAVING, 'stay', [], ISOLATED), preload);
+  for (const preload of [[], [EXITING]]) await onNode((self) => self.spawn(EXITING, 'stay', [], ISOLATED), preload);
 });
 
 test('another thread sees a process as alive while the process table grows', () => {

@@ -13,7 +13,7 @@ import {
 import { LogRecorder } from '../../kit/log.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 /** Collects reports. `next` resolves to the first past or future report that matches. */
 function collect(node: LocalNode): {
@@ -24,22 +24,22 @@ function collect(node: LocalNode): {
   const waiting = new Set<() => void>();
   node.on('longSchedule', (report) => {
     reports.push(report);
-    for (const look of waiting) look();
+    for (const check of waiting) check();
   });
   return {
     reports,
     next: (wanted) =>
       new Promise((resolve, reject) => {
         const timer = setTimeout(() => reject(new Error(`no such report: ${JSON.stringify(reports)}`)), 10_000);
-        const look = (): void => {
+        const check = (): void => {
           const found = reports.find(wanted);
           if (found === undefined) return;
-          waiting.delete(look);
+          waiting.delete(check);
           clearTimeout(timer);
           resolve(found);
         };
-        waiting.add(look);
-        look();
+        waiting.add(check);
+        check();
       }),
   };
 }
@@ -55,12 +55,12 @@ test('a blocked thread is reported with its process and duration, and reported a
   const { next, reports } = collect(node);
   await node.run(async (self: Self) => {
     const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 2 });
-    await self.receive((message) => message === atom('ready'), PATIENCE);
+    await self.receive((message) => message === atom('ready'), TIMEOUT);
     self.send(pid, 1600);
     const begun = await next((report) => report.thread === 2 && !report.ended);
     assert.ok(pid.equals(begun.pid), 'the report names the only process on the thread');
     assert.ok(begun.durationMs >= 400 && begun.durationMs < 1500, `${begun.durationMs} ms`);
-    await self.receive((message) => message === atom('unblocked'), PATIENCE);
+    await self.receive((message) => message === atom('unblocked'), TIMEOUT);
     const ended = await next((report) => report.thread === 2 && report.ended);
     assert.ok(ended.durationMs > 900 && ended.durationMs < 3000, `${ended.durationMs} ms`);
     assert.deepEqual(reports.filter((report) => report.thread === 2).length, 2);
@@ -78,7 +78,7 @@ test('a long turn that ends before the watchdog notices it is reported afterward
   const { next } = collect(node);
   await node.run(async (self) => {
     const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 1 });
-    await self.receive((message) => message === atom('ready'), PATIENCE);
+    await self.receive((message) => message === atom('ready'), TIMEOUT);
     self.send(pid, 550);
     const { durationMs } = await next((report) => report.thread === 1 && report.ended);
     assert.ok(durationMs >= 400 && durationMs < 2000, `${durationMs} ms`);
@@ -98,7 +98,7 @@ test('the report names a process that blocks before its first await, even on a s
     await next(({ thread, ended, pid: found }) => thread === 1 && !ended && pid.equals(found));
     const ref = self.monitor(pid);
     node.killThread(1);
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
   });
 });
 
@@ -111,7 +111,7 @@ test('the report names a blocked isolated process, which can then be killed', as
     const { pid: found } = await next(({ pid: stuck }) => pid.equals(stuck));
     const ref = self.monitor(found!);
     self.exit(found!, Exit.kill);
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.killed);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.killed);
   });
 });
 
@@ -138,9 +138,9 @@ test('a busy thread that keeps returning to its event loop is not reported', asy
   await node.run(async (self) => {
     for (let busyMs = 0; busyMs < 2500; busyMs += 100) {
       const pid = await self.spawn(placed, 'blockOnMessage', [self.pid], { thread: 1 });
-      await self.receive((message) => message === atom('ready'), PATIENCE);
+      await self.receive((message) => message === atom('ready'), TIMEOUT);
       self.send(pid, 100);
-      await self.receive((message) => message === atom('unblocked'), PATIENCE);
+      await self.receive((message) => message === atom('unblocked'), TIMEOUT);
     }
   });
   assert.deepEqual(

@@ -7,7 +7,7 @@ import type { Placement } from '../../../runtime/index.ts';
 import { freePort } from '../../kit/ports.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 async function threadsOf(self: Self, howMany: number, thread?: Placement): Promise<number[]> {
   const options = thread === undefined ? {} : { thread };
@@ -74,7 +74,7 @@ test('leastLoaded avoids both the fullest thread and a blocked thread', async (t
   await node.run(async (self) => {
     await threadsOf(self, 30, 1);
     const blocker = await self.spawn(placed, 'loopForever', [self.pid], { thread: 3 });
-    await self.receive((message) => message === atom('looping'), PATIENCE);
+    await self.receive((message) => message === atom('looping'), TIMEOUT);
     await stuck;
     assert.deepEqual(counts(await threadsOf(self, 10, 'leastLoaded')), { 2: 10 });
     node.killThread(pidThread(blocker));

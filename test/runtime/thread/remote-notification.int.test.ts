@@ -20,7 +20,7 @@ import { hasErlang, startErlang, startNodeProgram } from '../../kit/programs.ts'
 import { until } from '../../kit/wait.ts';
 
 const cookie = 'lost-threads';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 const OTHER = 'b@127.0.0.1';
 const service = tuple(atom('service'), atom(OTHER));
 
@@ -41,7 +41,7 @@ const deaths: Readonly<Record<string, (reason: unknown) => void>> = {
 async function place(self: Self, exported: string, args: unknown[], options: object): Promise<Pid> {
   for (;;) {
     self.send(service, tuple(self.pid, ['place', exported, args, options]));
-    const answer = await self.receive((message) => isTagged(message, atom('spawned'), 2), PATIENCE);
+    const answer = await self.receive((message) => isTagged(message, atom('spawned'), 2), TIMEOUT);
     const result = (answer as readonly unknown[])[1];
     if (isPid(result)) return result;
     // The thread that died in the previous case is still being replaced.
@@ -54,35 +54,35 @@ async function watchDeath(self: Self, how: string, options: object): Promise<voi
   const check = deaths[how] as (reason: unknown) => void;
   self.trapExit(true);
   const pid = await place(self, 'takeDownThread', [self.pid, how], { ...options, name: 'victim' });
-  const told = await self.receive((message) => isTagged(message, atom('alias'), 2), PATIENCE);
+  const aliasMessage = await self.receive((message) => isTagged(message, atom('alias'), 2), TIMEOUT);
   const victim = tuple(atom('victim'), atom(OTHER));
-  const [byPid, byName, given] = [self.monitor(pid), self.monitor(victim), self.monitor(pid)];
-  self.demonitor(given);
+  const [byPid, byName, removed] = [self.monitor(pid), self.monitor(victim), self.monitor(pid)];
+  self.demonitor(removed);
   const linker = self.spawn(async (other) => {
     other.trapExit(true);
     other.monitor(pid);
     other.link(pid);
-    const first = await other.receive(PATIENCE);
+    const first = await other.receive(TIMEOUT);
     other.send(self.pid, tuple(atom('saw'), isExit(pid)(first) ? first.reason : 'its DOWN came first'));
   });
   await until(async () => (await self.processInfo(linker))?.links.length === 1);
   self.send(pid, 'now');
   if (how === 'loop' && 'thread' in options) self.send(service, tuple(self.pid, ['killThread', 2]));
   else if (how === 'loop') self.exit(pid, Exit.kill);
-  check((await self.receive(isDown(byPid), PATIENCE)).reason);
-  const named = await self.receive(isDown(byName), PATIENCE);
+  check((await self.receive(isDown(byPid), TIMEOUT)).reason);
+  const named = await self.receive(isDown(byName), TIMEOUT);
   assert.deepEqual(named.object, victim);
   check(named.reason);
-  check((await self.receive(isExit(pid), PATIENCE)).reason);
-  const saw = await self.receive((message) => isTagged(message, atom('saw'), 2), PATIENCE);
+  check((await self.receive(isExit(pid), TIMEOUT)).reason);
+  const saw = await self.receive((message) => isTagged(message, atom('saw'), 2), TIMEOUT);
   check((saw as readonly unknown[])[1]);
   await until(async () => (await self.processInfo(self.pid))?.monitoredBy.length === 0);
 
   // Late signals to the dead process are either answered or dropped.
   self.exit(pid, Exit.kill);
-  self.send((told as readonly unknown[])[1] as Ref, 'too late');
+  self.send((aliasMessage as readonly unknown[])[1] as Ref, 'too late');
   const again = self.monitor(pid);
-  assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+  assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
   assert.equal(await self.receive({ timeoutMs: 0, otherwise: 'nothing else' }), 'nothing else');
 }
 
@@ -118,7 +118,7 @@ test('the links and monitors of an Erlang process fire when a thread dies', asyn
     const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
     const pid = await self.spawn(placed, 'echo', [self.pid], { thread: 2, name: 'victim' });
     self.send(tuple(atom('watcher'), atom('e@127.0.0.1')), tuple(atom('victim'), pid));
-    await self.receive(PATIENCE);
+    await self.receive(TIMEOUT);
     node.killThread(2);
     await erlang.printed(/^told$/m);
     assert.match(erlang.output(), /^pid killed\nname killed\nlink killed$/m);

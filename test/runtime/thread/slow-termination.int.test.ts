@@ -8,17 +8,17 @@ import { test } from 'node:test';
 import { Exit, isDown, LocalNode } from '../../../runtime/index.ts';
 
 const MODULE = new URL('../../fixtures/at-a-pipe.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 30_000 };
+const TIMEOUT = { timeoutMs: 30_000 };
 
 for (const [exported, reason] of Object.entries({ blocks: /^killed$/, fillsHeap: /^thread_exit.*out of memory/ })) {
   test(`a process that runs ${exported} on a named pipe exits with a reason that matches ${reason.source}`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-pipe-'));
-    const pipe = join(folder, 'pipe');
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-pipe-'));
+    const pipe = join(directory, 'pipe');
     execFileSync('mkfifo', [pipe]);
     const node = await LocalNode.start({ threads: 1, logger: false });
     t.after(() => {
       closeSync(openSync(pipe, 'r+'));
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
       return node.stop();
     });
     await node.run(async (self) => {
@@ -27,9 +27,9 @@ for (const [exported, reason] of Object.entries({ blocks: /^killed$/, fillsHeap:
         memoryLimitMb: 64,
       });
       self.send(pid, 'now');
-      assert.equal(await self.receive(PATIENCE), 'reads');
+      assert.equal(await self.receive(TIMEOUT), 'reads');
       if (exported === 'blocks') self.exit(pid, Exit.kill);
-      assert.match(String((await self.receive(isDown(ref), PATIENCE)).reason), reason);
+      assert.match(String((await self.receive(isDown(ref), TIMEOUT)).reason), reason);
     });
   });
 }

@@ -11,7 +11,7 @@ import { hasErlang, startErlang } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 
 const cookie = 'system-thread';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 async function start(t: TestContext, name: string, port: number, threads: number): Promise<LocalNode> {
   const node = await LocalNode.start({ name, cookie, threads, epmd: { port } });
@@ -20,7 +20,7 @@ async function start(t: TestContext, name: string, port: number, threads: number
 }
 
 /** Copies a pid, as if it had been received from another node. */
-const afar = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
+const asRemote = ({ nodeAtom, id, serial, creation }: Pid): Pid => new Pid(nodeAtom, id, serial, creation);
 
 /** Records the node's connection events from now on. */
 function eventsOf(node: LocalNode): string[] {
@@ -51,22 +51,22 @@ for (const served of ['by another node', 'by the thread that dies']) {
     const isUp = new Promise((resolve) => loud.on('nodeup', resolve));
     await quiet.run(async (self) => {
       self.send(tuple(atom('echo'), loud.nodeAtom), tuple(self.pid, 'before'));
-      assert.equal(await self.receive(PATIENCE), 'before');
+      assert.equal(await self.receive(TIMEOUT), 'before');
       // The message can arrive before the nodeup event, and the node redials only peers for which it emitted that
       // event.
       await isUp;
       const ref = self.monitor(echo);
       const events = [quiet, loud].map(eventsOf);
       loud.killThread(1);
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
       // The node redials only once, possibly before the other node has registered with the new EPMD.
       if (served === 'by the thread that dies') await until(() => loud.connect(quiet.nodeAtom));
       const isBack = (): boolean => events.every((own) => /down.*up/.test(own.join()));
-      await until(isBack, 'both nodes to reconnect', PATIENCE.timeoutMs).catch(() =>
+      await until(isBack, 'both nodes to reconnect', TIMEOUT.timeoutMs).catch(() =>
         assert.fail(JSON.stringify(events)),
       );
       self.send(echo, tuple(self.pid, 'after, by the same pid'));
-      assert.equal(await self.receive(PATIENCE), 'after, by the same pid');
+      assert.equal(await self.receive(TIMEOUT), 'after, by the same pid');
       assert.equal(await quiet.disconnect(loud.nodeAtom), true);
       assert.equal(await quiet.connect(loud.nodeAtom), true, 'the node is registered with EPMD again');
     });
@@ -76,7 +76,7 @@ for (const served of ['by another node', 'by the thread that dies']) {
 test('an Erlang node can reconnect to a node whose system thread died', async (t) => {
   if (!hasErlang(t)) return;
   const port = await freePort();
-  const keeper = await start(t, 'keeper@127.0.0.1', port, 0);
+  const epmdNode = await start(t, 'keeper@127.0.0.1', port, 0);
   const loud = await start(t, 'loud@127.0.0.1', port, 1);
   const run = `
     Ping = fun Ping(0) -> pang; Ping(N) -> case net_adm:ping('loud@127.0.0.1') of pong -> pong; pang -> timer:sleep(100), Ping(N - 1) end end,
@@ -87,13 +87,13 @@ test('an Erlang node can reconnect to a node whose system thread died', async (t
   loud.killThread(1);
   await erlang.printed(/^up again$/m);
   assert.match(erlang.output(), /^down$/m);
-  assert.ok(keeper.nodeAtom);
+  assert.ok(epmdNode.nodeAtom);
 });
 
 test('a link created before its thread learns of a lost connection does not leak onto the next connection', async (t) => {
   const port = await freePort();
   const [busy, other] = [await start(t, 'busy@127.0.0.1', port, 1), await start(t, 'other@127.0.0.1', port, 0)];
-  const far = afar(
+  const remote = asRemote(
     other.spawn(async (own) => {
       for (;;) own.send((await own.receive()) as Pid, tuple(own.processInfo().links.length));
     }),
@@ -103,13 +103,13 @@ test('a link created before its thread learns of a lost connection does not leak
     assert.equal(await busy.connect(other.nodeAtom), true);
     // The link signal follows this request to the system thread, long before this thread reads the reply.
     const ended = busy.disconnect(other.nodeAtom);
-    self.link(far);
-    assert.equal((await self.receive(isExit(far), PATIENCE)).reason, Exit.noconnection);
+    self.link(remote);
+    assert.equal((await self.receive(isExit(remote), TIMEOUT)).reason, Exit.noconnection);
     await ended;
     for (const links of [0, 1]) {
-      self.send(far, self.pid);
-      assert.deepEqual(await self.receive(isTuple, PATIENCE), tuple(links));
-      self.link(far);
+      self.send(remote, self.pid);
+      assert.deepEqual(await self.receive(isTuple, TIMEOUT), tuple(links));
+      self.link(remote);
     }
   });
 });
@@ -117,14 +117,14 @@ test('a link created before its thread learns of a lost connection does not leak
 test('a thread that starts later knows the connected nodes, and loses them when the system thread dies', async (t) => {
   const port = await freePort();
   const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'late@127.0.0.1', port, 1)];
-  const far = afar(other.spawn((self) => self.receive()));
+  const remote = asRemote(other.spawn((self) => self.receive()));
   assert.equal(await node.connect(other.nodeAtom), true);
   await node.run(async (self) => {
     const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-    await self.spawn(placed, 'monitorRemote', [far, self.pid], { isolated: true });
-    assert.equal(await self.receive(PATIENCE), atom('seen'));
+    await self.spawn(placed, 'monitorRemote', [remote, self.pid], { isolated: true });
+    assert.equal(await self.receive(TIMEOUT), atom('seen'));
     node.killThread(1);
-    assert.equal(await self.receive(PATIENCE), Exit.noconnection);
+    assert.equal(await self.receive(TIMEOUT), Exit.noconnection);
   });
 });
 
@@ -139,23 +139,23 @@ test('a monitor that waits for a pending connection fires when the system thread
     const ref = self.monitor(tuple(atom('anybody'), atom('silent@127.0.0.1')));
     await new Promise((resolve) => silent.once('connection', resolve));
     node.killThread(1);
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
   });
 });
 
 test('processes that exit because a connection closed do not trigger a reconnect', async (t) => {
   const port = await freePort();
   const [other, node] = [await start(t, 'other@127.0.0.1', port, 0), await start(t, 'linked@127.0.0.1', port, 0)];
-  const far = [1, 2].map(() => afar(other.spawn((self) => self.receive(() => false), { trapExit: true })));
+  const remote = [1, 2].map(() => asRemote(other.spawn((self) => self.receive(() => false), { trapExit: true })));
   const linkToAll = async (self: Self): Promise<void> => {
-    for (const pid of far) self.link(pid);
+    for (const pid of remote) self.link(pid);
     await self.receive();
   };
   await node.run(async (self) => {
     const [, ref] = self.spawnMonitor((own) => (own.spawnLink(linkToAll), linkToAll(own)));
     assert.equal(await node.connect(other.nodeAtom), true);
     await node.disconnect(other.nodeAtom);
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
     assert.deepEqual([await node.connecting(), node.nodes()], [[], []]);
   });
 });

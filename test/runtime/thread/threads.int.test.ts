@@ -24,7 +24,7 @@ import { errorWith } from '../../kit/errors.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
 const placed = new URL('../../fixtures/placed.js', import.meta.url).href;
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 function start(self: Self, exported: string, thread: number, ...args: unknown[]): Promise<Pid> {
   return self.spawn(placed, exported, args, { thread });
@@ -49,7 +49,7 @@ describe('threads of a node', () => {
         const pid = await start(self, 'echo', thread, self.pid);
         assert.equal(pidThread(pid), thread);
         self.send(pid, { from: 'me', n: thread });
-        assert.deepEqual([...((await self.receive(isTuple, PATIENCE)) as unknown[])].slice(1), [
+        assert.deepEqual([...((await self.receive(isTuple, TIMEOUT)) as unknown[])].slice(1), [
           { from: 'me', n: thread },
         ]);
         self.exit(pid, Exit.kill);
@@ -62,8 +62,8 @@ describe('threads of a node', () => {
     inNode(async (self) => {
       const pid = await self.spawn(placed, 'count', [self.pid, 10_000], { thread: 1 });
       const ref = self.monitor(pid);
-      for (let i = 0; i < 10_000; i++) assert.equal(await self.receive(PATIENCE), i);
-      const down = await self.receive(PATIENCE);
+      for (let i = 0; i < 10_000; i++) assert.equal(await self.receive(TIMEOUT), i);
+      const down = await self.receive(TIMEOUT);
       assert.ok(isDown(ref)(down));
       assert.ok(down.reason === atom('counted') || down.reason === Exit.noproc);
     }),
@@ -75,11 +75,11 @@ describe('threads of a node', () => {
       const pid = await start(self, 'exitWith', 1);
       const ref = self.monitor(pid);
       self.send(pid, tuple(atom('why'), ['because', 1n]));
-      const down = await self.receive(isDown(ref), PATIENCE);
+      const down = await self.receive(isDown(ref), TIMEOUT);
       assert.deepEqual(down.reason, tuple(atom('why'), ['because', 1n]));
       assert.equal(self.isAlive(pid), false);
       const again = self.monitor(pid);
-      assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+      assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
       assert.throws(
         () => self.link(pid),
         (error) => hasCode(error, 'noproc'),
@@ -93,20 +93,20 @@ describe('threads of a node', () => {
       const target = await start(self, 'exitWith', 2);
       const trapper = await start(self, 'linkTo', 1, target, true, self.pid);
       const victim = await start(self, 'linkTo', 1, target, false, self.pid);
-      await self.receive((message) => message === atom('linked'), PATIENCE);
-      await self.receive((message) => message === atom('linked'), PATIENCE);
+      await self.receive((message) => message === atom('linked'), TIMEOUT);
+      await self.receive((message) => message === atom('linked'), TIMEOUT);
       const ref = self.monitor(victim);
       // Signals between different pairs of processes are unordered, so the exit could overtake the monitor and the
       // links.
       while ((await self.processInfo(victim))?.monitoredBy.length !== 1);
       while ((await self.processInfo(target))?.links.length !== 2);
       self.send(target, atom('boom'));
-      const got = (await self.receive((message) => isTagged(message, atom('got')), PATIENCE)) as readonly unknown[];
+      const got = (await self.receive((message) => isTagged(message, atom('got')), TIMEOUT)) as readonly unknown[];
       const exit = got[1] as readonly unknown[];
       assert.equal(exit[0], atom('EXIT'));
       assert.ok(target.equals(exit[1]));
       assert.equal(exit[2], atom('boom'));
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, atom('boom'));
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, atom('boom'));
       void trapper;
     }),
   );
@@ -118,7 +118,7 @@ describe('threads of a node', () => {
       self.unlink(pid);
       const ref = self.monitor(pid);
       self.send(pid, atom('boom'));
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, atom('boom'));
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, atom('boom'));
     }),
   );
 
@@ -136,7 +136,7 @@ describe('threads of a node', () => {
       assert.ok(winner.equals(self.whereis('the one')));
       const ref = self.monitor('the one');
       self.send('the one', 'end');
-      await self.receive(isDown(ref), PATIENCE);
+      await self.receive(isDown(ref), TIMEOUT);
       assert.equal(self.whereis('the one'), undefined);
       for (const rival of rivals) self.exit(rival, Exit.kill);
     }),
@@ -148,7 +148,7 @@ describe('threads of a node', () => {
       const pid = await start(self, 'echo', 2, self.pid);
       const alias = self.alias();
       self.send(pid, alias);
-      const back = (await self.receive(isTuple, PATIENCE)) as readonly unknown[];
+      const back = (await self.receive(isTuple, TIMEOUT)) as readonly unknown[];
       assert.ok(alias.equals(back[1]));
       while ((await self.processInfo(pid))?.status !== 'waiting');
       assert.equal((await self.processInfo(pid))?.initialCall, 'echo');
@@ -200,17 +200,17 @@ describe('a thread that dies', () => {
       const watched = await self.spawn(placed, 'waitFor', [], { thread: 2, name: 'watched' });
       const ref = self.monitor(watched);
       await kill(self);
-      reason((await self.receive(isDown(ref), PATIENCE)).reason);
-      reason((await self.receive(isExit(linked), PATIENCE)).reason);
+      reason((await self.receive(isDown(ref), TIMEOUT)).reason);
+      reason((await self.receive(isExit(linked), TIMEOUT)).reason);
       assert.equal(self.whereis('watched'), undefined);
       assert.equal(self.isAlive(other), true);
       const again = self.monitor(watched);
-      assert.equal((await self.receive(isDown(again), PATIENCE)).reason, Exit.noproc);
+      assert.equal((await self.receive(isDown(again), TIMEOUT)).reason, Exit.noproc);
       await replaced;
       const fresh = await start(self, 'echo', 2, self.pid);
       assert.equal(fresh.equals(watched), false);
       self.send(fresh, 'alive');
-      assert.equal(((await self.receive(isTuple, PATIENCE)) as readonly unknown[])[1], 'alive');
+      assert.equal(((await self.receive(isTuple, TIMEOUT)) as readonly unknown[])[1], 'alive');
       for (const pid of [other, fresh]) self.exit(pid, Exit.kill);
     });
   }
@@ -226,7 +226,7 @@ describe('a thread that dies', () => {
     expectLoss(
       async (self) => {
         await start(self, 'loopForever', 2, self.pid);
-        await self.receive((message) => message === atom('looping'), PATIENCE);
+        await self.receive((message) => message === atom('looping'), TIMEOUT);
         node.killThread(2);
       },
       (seen) => assert.equal(seen, Exit.killed),
@@ -252,7 +252,7 @@ describe('a thread that dies', () => {
     node.run(async (self) => {
       const ref = self.monitor(await start(self, 'waitFor', 2));
       node.killThread(2);
-      await self.receive(isDown(ref), PATIENCE);
+      await self.receive(isDown(ref), TIMEOUT);
       assert.equal(pidThread(await start(self, 'waitFor', 2)), 2);
     }));
 
@@ -269,9 +269,9 @@ describe('a thread that dies', () => {
     node.run(async (self) => {
       const other = await start(self, 'waitFor', 2);
       const blocker = await start(self, 'blockOnMessage', 1, self.pid);
-      await self.receive((message) => message === atom('ready'), PATIENCE);
+      await self.receive((message) => message === atom('ready'), TIMEOUT);
       await start(self, 'linkTo', 1, other, true, self.pid);
-      await self.receive((message) => message === atom('linked'), PATIENCE);
+      await self.receive((message) => message === atom('linked'), TIMEOUT);
       const replaced = whenReplaced();
       const blocked = new Promise<void>((resolve) => void node.on('longSchedule', () => resolve()));
       // Block for longer than the node waits for this thread, plus the time that the replacement takes.
@@ -279,9 +279,9 @@ describe('a thread that dies', () => {
       await blocked;
       node.killThread(2);
       await replaced;
-      const got = await self.receive((message) => isTagged(message, atom('got'), 2), PATIENCE);
+      const got = await self.receive((message) => isTagged(message, atom('got'), 2), TIMEOUT);
       assert.ok(isTagged((got as readonly unknown[])[1], atom('EXIT'), 3), String(got));
-      await self.receive((message) => message === atom('unblocked'), PATIENCE);
+      await self.receive((message) => message === atom('unblocked'), TIMEOUT);
     }));
 
   test('a spawn in flight to a dying thread either succeeds or rejects with noconnection', async () => {
@@ -298,14 +298,14 @@ describe('a thread that dies', () => {
 
 async function receiveMany(self: Self, howMany: number): Promise<unknown[][]> {
   const all: unknown[][] = [];
-  while (all.length < howMany) all.push([...((await self.receive(isTuple, PATIENCE)) as unknown[])]);
+  while (all.length < howMany) all.push([...((await self.receive(isTuple, TIMEOUT)) as unknown[])]);
   return all;
 }
 
 test('stop logs thread_stuck if it cannot end a thread', { skip: unlessSoak }, async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
-  t.after(() => rm(folder, { recursive: true }));
-  const pipe = join(folder, 'pipe');
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-'));
+  t.after(() => rm(directory, { recursive: true }));
+  const pipe = join(directory, 'pipe');
   execFileSync('mkfifo', [pipe]);
   const log = new LogRecorder();
   const node = await LocalNode.start({ threads: 1, logger: log.logger });
@@ -316,22 +316,22 @@ test('stop logs thread_stuck if it cannot end a thread', { skip: unlessSoak }, a
 });
 
 test('a replacement thread does not receive offload results that were meant for its predecessor', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-'));
-  t.after(() => rm(folder, { recursive: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-'));
+  t.after(() => rm(directory, { recursive: true }));
   // With one offload thread, the two calls run in order.
   const node = await LocalNode.start({ threads: 2, offloadThreads: 1, logger: false });
   t.after(() => node.stop());
-  const path = join(folder, 'go');
+  const path = join(directory, 'go');
   await node.run(async (self) => {
     await start(self, 'offloadEcho', 2, 'former', path, self.pid);
-    assert.equal(await self.receive(PATIENCE), atom('asked'));
+    assert.equal(await self.receive(TIMEOUT), atom('asked'));
     const replaced = new Promise((resolve) => node.on('thread', (_, what) => what === 'replaced' && resolve(what)));
     node.killThread(2);
     await replaced;
     await start(self, 'offloadEcho', 2, 'present', path, self.pid);
-    assert.equal(await self.receive(PATIENCE), atom('asked'));
+    assert.equal(await self.receive(TIMEOUT), atom('asked'));
     await (await open(path, 'w')).close();
-    assert.equal(await self.receive(PATIENCE), 'present');
+    assert.equal(await self.receive(TIMEOUT), 'present');
   });
 });
 
@@ -343,16 +343,16 @@ test('killing an exited isolated process does not affect the next process with t
       self.spawn(placed, exported, args, { isolated: true });
     const former = await isolated('exitNow', Exit.normal);
     // Spawn until the thread number is reused. The old thread may still be ending while the next one loads.
-    const nextThere = async (left: number): Promise<Pid> => {
+    const spawnOnSameThread = async (left: number): Promise<Pid> => {
       const pid = await isolated('blockOnMessage', self.pid);
-      await self.receive(PATIENCE);
+      await self.receive(TIMEOUT);
       assert.ok(left > 0, 'the thread number was never reused');
-      return pidThread(pid) === pidThread(former) ? pid : nextThere(left - 1);
+      return pidThread(pid) === pidThread(former) ? pid : spawnOnSameThread(left - 1);
     };
-    const next = await nextThere(20);
+    const next = await spawnOnSameThread(20);
     self.monitor(next);
     self.send(next, 1500);
     self.exit(former, Exit.kill);
-    assert.equal(await self.receive(PATIENCE), atom('unblocked'));
+    assert.equal(await self.receive(TIMEOUT), atom('unblocked'));
   });
 });

@@ -6,12 +6,12 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { isDown, LocalNode, offload } from '../../../runtime/index.ts';
 import { describeTerm } from '../../../runtime/internal.ts';
-import { LISTENERS, ODD } from '../../fixtures/odd-throws.ts';
+import { LISTENERS, UNUSUAL_ERRORS } from '../../fixtures/odd-throws.ts';
 import { until } from '../../kit/wait.ts';
 
 const odd = new URL('../../fixtures/odd-throws.js', import.meta.url).href;
 
-for (const kind of Object.keys(ODD))
+for (const kind of Object.keys(UNUSUAL_ERRORS))
   test(`an unusual uncaught exception ends only its thread: ${kind}`, async (t) => {
     const node = await LocalNode.start({ threads: 1, logger: false });
     t.after(() => node.stop());

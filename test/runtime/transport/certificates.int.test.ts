@@ -12,13 +12,13 @@ import { until } from '../../kit/wait.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
-const HERE = 'IP:127.0.0.1';
+const LOOPBACK_SAN = 'IP:127.0.0.1';
 
 /** Writes a node certificate signed by `issuer`, and appends an expired intermediate CA to its chain. */
-function makeChained(folder: string, issuer: 'expired' | 'authority'): void {
-  makeCertificate(folder, 'expired', 'authority', HERE, { days: 0, more: 'basicConstraints=CA:TRUE' });
-  makeCertificate(folder, 'node', issuer, HERE);
-  appendFileSync(`${folder}/node.pem`, readFileSync(`${folder}/expired.pem`));
+function makeChained(directory: string, issuer: 'expired' | 'authority'): void {
+  makeCertificate(directory, 'expired', 'authority', LOOPBACK_SAN, { days: 0, more: 'basicConstraints=CA:TRUE' });
+  makeCertificate(directory, 'node', issuer, LOOPBACK_SAN);
+  appendFileSync(`${directory}/node.pem`, readFileSync(`${directory}/expired.pem`));
 }
 
 async function startTwo(
@@ -38,13 +38,13 @@ async function startTwo(
 
 describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   test('an expired certificate is logged, a valid renewal applies without a restart, and an invalid one is ignored', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     await until(() => log.has('tls_expired', { ca: null, file: nodePaths.cert }), log.describe);
-    makeCertificate(folder, 'node', 'authority', HERE);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN);
     await until(() => b.connect(a.name), log.describe);
-    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
     await b.disconnect(a.name);
     await until(() => log.has('tls_unreadable'), log.describe);
     assert.equal(await a.connect(b.name), true);
@@ -54,22 +54,22 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a renewal is logged and ignored if its key usage is narrower or its CA is expired or missing', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
-    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'serverAuth' });
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'serverAuth' });
     await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
-    makeChained(folder, 'expired');
+    makeChained(directory, 'expired');
     await until(() => log.has('tls_unreadable', { detail: /CN=expired is valid only/ }), log.describe);
-    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
     await until(() => log.has('tls_unreadable', { detail: /lacks a CA certificate/ }), log.describe);
     assert.equal(await a.connect(b.name), true);
   });
 
   test('a renewal that includes its own root is ignored until that root is trusted', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    const root = readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const root = readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
-    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
     appendFileSync(nodePaths.cert, root);
     await until(() => log.has('tls_unreadable', { detail: /root certificate is not in tls.ca/ }), log.describe);
     assert.equal(await b.connect(a.name), false);
@@ -78,15 +78,18 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a renewal is ignored if its CA has a narrower key usage, but a cross-signed CA is accepted', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
-    makeCertificate(folder, 'between', 'authority', HERE, { usage: 'serverAuth', more: 'basicConstraints=CA:TRUE' });
-    makeCertificate(folder, 'node', 'between', HERE);
-    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, {
+      usage: 'serverAuth',
+      more: 'basicConstraints=CA:TRUE',
+    });
+    makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, readFileSync(`${directory}/between.pem`));
     await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
-    appendFileSync(nodePaths.ca, crossSigned(folder, 'authority', 'stranger-authority'));
+    appendFileSync(nodePaths.ca, crossSigned(directory, 'authority', 'stranger-authority'));
     // The new certificate has a different host, so tls_wrong_host shows that it is in use.
-    makeCertificate(folder, 'node', 'authority', 'DNS:elsewhere.example');
+    makeCertificate(directory, 'node', 'authority', 'DNS:elsewhere.example');
     await until(async () => {
       await b.disconnect(a.name);
       return !(await b.connect(a.name)) && log.has('tls_wrong_host');
@@ -94,59 +97,59 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a certificate that only peers trust replaces an expired one, and is not replaced by an expired one', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'node', 'authority', HERE, { days: 0 });
-    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${folder}/stranger-authority.pem` });
-    makeCertificate(folder, 'node', 'stranger-authority', HERE);
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${directory}/stranger-authority.pem` });
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
     await until(() => b.connect(a.name), log.describe);
-    makeCertificate(folder, 'node', 'stranger-authority', HERE, { days: 0 });
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN, { days: 0 });
     await until(() => log.has('tls_unreadable', { detail: /It is valid only from/ }), log.describe);
   });
 
   test('the expiry of a CA is reported in advance', async (t) => {
-    const { folder, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'between', 'authority', HERE, { days: 1, more: 'basicConstraints=CA:TRUE' });
-    makeCertificate(folder, 'node', 'between', HERE);
-    appendFileSync(nodePaths.cert, readFileSync(`${folder}/between.pem`));
+    const { directory: directory, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, { days: 1, more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, readFileSync(`${directory}/between.pem`));
     const pems = await readPems(nodePaths);
-    const toldAfter = (hours: number): string => {
-      const told: string[] = [];
+    const reportedAfter = (hours: number): string => {
+      const reported: string[] = [];
       const clock = t.mock.method(realEnv, 'systemTime', () => Date.now() + hours * 3_600_000);
       watchPems(
         pems,
         () => undefined,
-        (event) => told.push(event.code, 'ca' in event ? String(event.ca) : ''),
+        (event) => reported.push(event.code, 'ca' in event ? String(event.ca) : ''),
       ).cancel();
       clock.mock.restore();
-      return told.join(': ');
+      return reported.join(': ');
     };
-    assert.equal(toldAfter(21), '');
-    assert.equal(toldAfter(22), 'tls_expires: CN=between');
+    assert.equal(reportedAfter(21), '');
+    assert.equal(reportedAfter(22), 'tls_expires: CN=between');
   });
 
   test('an expired CA is logged, and is harmless if no certificate depends on it', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    makeChained(folder, 'expired');
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    makeChained(directory, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);
     await until(() => log.has('tls_expired', { ca: 'CN=expired' }), log.describe);
-    makeChained(folder, 'authority');
+    makeChained(directory, 'authority');
     await until(() => b.connect(a.name), log.describe);
   });
 
   test('extra PEM content that OpenSSL accepts is tolerated at startup and on renewal', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'node', 'stranger-authority', HERE);
-    appendFileSync(nodePaths.cert, readFileSync(`${folder}/node.csr`));
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, readFileSync(`${directory}/node.csr`));
     const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
-    const ca = marked + readFileSync(`${folder}/stranger-authority.pem`, 'utf8');
+    const ca = marked + readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
     const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
-    makeCertificate(folder, 'node', 'authority', HERE);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN);
     await until(() => b.connect(a.name), log.describe);
   });
 
   test('mistakes in the TLS options are reported and never disable a check', async (t) => {
     const { node } = makeCertificates(t);
-    const slips: [object, (error: unknown) => true][] = [
+    const mistakes: [object, (error: unknown) => true][] = [
       [{ verifyHost: '' }, badarg({ argument: 'verifyHost' })],
       [{ passphrase: 987654 }, badarg({ argument: 'tls.passphrase', received: 'a number' })],
       [{ ca: undefined }, badarg({ requires: 'tls.ca' })],
@@ -154,22 +157,23 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
       [{ ca: [node.ca] }, badarg({ argument: 'tls.ca', received: 'an array' })],
       [{ key: node.key.replaceAll('\n', '\\n') }, errorWith('bad_certificate', { condition: 'pem_escaped_newlines' })],
     ];
-    for (const [slip, refusal] of slips) await assert.rejects(startTwo(t, { ...node, ...slip }, node), refusal);
+    for (const [mistake, refusal] of mistakes)
+      await assert.rejects(startTwo(t, { ...node, ...mistake }, node), refusal);
   });
 
   test('a dialer reports a certificate that is not valid for servers', async (t) => {
-    const { folder, node, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'node', 'authority', HERE, { usage: 'clientAuth' });
+    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'clientAuth' });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     assert.equal(await b.connect(a.name), false);
     await until(() => log.has('tls_bad_certificate', { verifyError: 'INVALID_PURPOSE' }), log.describe);
   });
 
   test('an intermediate CA without its root is reported', async (t) => {
-    const { folder, nodePaths } = makeCertificates(t);
-    makeCertificate(folder, 'between', 'authority', HERE, { more: 'basicConstraints=CA:TRUE' });
-    makeCertificate(folder, 'node', 'between', HERE);
-    const tls = { ...nodePaths, ca: `${folder}/between.pem` };
+    const { directory: directory, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, { more: 'basicConstraints=CA:TRUE' });
+    makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
+    const tls = { ...nodePaths, ca: `${directory}/between.pem` };
     const [a, b, log] = await startTwo(t, tls, tls);
     assert.equal(await b.connect(a.name), false);
     await until(() => log.has('tls_bad_certificate', { verifyError: 'UNABLE_TO_GET_ISSUER_CERT' }), log.describe);
@@ -178,7 +182,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   test('a node fails to start with a key of the wrong type, or a CA that is truncated or has lost its newlines', async (t) => {
     const { node } = makeCertificates(t);
     const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
-    for (const spoilt of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }, { ca: node.ca + node.ca.slice(0, 200) }])
-      await assert.rejects(startTwo(t, { ...node, ...spoilt }, node), { code: 'bad_certificate' });
+    for (const invalid of [{ key }, { ca: node.ca.replaceAll('\n', ' ') }, { ca: node.ca + node.ca.slice(0, 200) }])
+      await assert.rejects(startTwo(t, { ...node, ...invalid }, node), { code: 'bad_certificate' });
   });
 });

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { EpmdDoor } from '../../../runtime/dist/epmd-proxy.ts';
+import { EpmdProxy } from '../../../runtime/dist/epmd-proxy.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { atom, LocalNode, tuple } from '../../../runtime/index.ts';
 import { tcpTransport } from '../../../runtime/transport/tcp.ts';
@@ -91,9 +91,9 @@ test(
 
 test('an EPMD proxy does not occupy the port of an EPMD server that listens on all interfaces', async (t) => {
   const address = { host: '0.0.0.0', port: await freePort() };
-  const door = new EpmdDoor({ env: realEnv, transport: tcpTransport, address }, () => ['127.0.0.1']);
-  t.after(() => door.close());
-  await door.open();
+  const proxy = new EpmdProxy({ env: realEnv, transport: tcpTransport, address }, () => ['127.0.0.1']);
+  t.after(() => proxy.close());
+  await proxy.open();
   await start(t, { epmd: address });
 });
 

@@ -38,21 +38,21 @@ const A = 'a@127.0.0.1';
 const B = 'b@127.0.0.1';
 /** OTP compares the host of a node's name with the DNS names in its certificate. */
 const LOCAL = 'a@localhost';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
-interface Heard {
+interface ObservedNode {
   readonly node: LocalNode;
   readonly refused: QuorateError[];
   readonly unreachable: string[];
 }
 
-async function start(t: TestContext, name: string, more: NodeOptions): Promise<Heard> {
+async function start(t: TestContext, name: string, more: NodeOptions): Promise<ObservedNode> {
   const node = await LocalNode.start({ name, cookie, threads: 0, ...more });
   t.after(() => node.stop());
-  const heard: Heard = { node, refused: [], unreachable: [] };
-  node.on('refused', (error) => heard.refused.push(error));
-  node.on('unreachable', (_peer, reason) => heard.unreachable.push(reason));
-  return heard;
+  const observed: ObservedNode = { node, refused: [], unreachable: [] };
+  node.on('refused', (error) => observed.refused.push(error));
+  node.on('unreachable', (_peer, reason) => observed.unreachable.push(reason));
+  return observed;
 }
 
 /** Answers every `{From, Message}` with the message. */
@@ -83,11 +83,11 @@ for (const threads of SYSTEM_THREADS) {
         const ref = self.monitor(echo);
         const large = 'x'.repeat(3_000_000);
         self.send(echo, tuple(self.pid, large));
-        assert.equal(await self.receive(PATIENCE), large);
+        assert.equal(await self.receive(TIMEOUT), large);
         for (let i = 0; i < 2_000; i++) self.send(echo, tuple(self.pid, i));
-        for (let i = 0; i < 2_000; i++) assert.equal(await self.receive(PATIENCE), i);
+        for (let i = 0; i < 2_000; i++) assert.equal(await self.receive(TIMEOUT), i);
         await b.node.stop();
-        assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+        assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
       });
     },
   );
@@ -119,7 +119,7 @@ interface Refusal {
 const refusals: readonly Refusal[] = [
   {
     label: 'a dialer with a certificate from another CA',
-    dialler: ({ stranger }) => ({ tls: stranger }),
+    dialler: ({ untrusted: stranger }) => ({ tls: stranger }),
     target: ({ node }) => ({ tls: node }),
     dialled: 'tls_refused',
     accepted: 'tls_bad_certificate',
@@ -127,14 +127,14 @@ const refusals: readonly Refusal[] = [
   {
     label: 'an acceptor with a certificate from another CA',
     dialler: ({ node }) => ({ tls: node }),
-    target: ({ stranger }) => ({ tls: stranger }),
+    target: ({ untrusted: stranger }) => ({ tls: stranger }),
     dialled: 'tls_bad_certificate',
     accepted: null,
   },
   {
     label: 'an acceptor whose certificate is for another host',
     dialler: ({ node }) => ({ tls: node }),
-    target: ({ elsewhere }) => ({ tls: elsewhere }),
+    target: ({ wrongHost: elsewhere }) => ({ tls: elsewhere }),
     dialled: 'tls_wrong_host',
     accepted: null,
   },
@@ -249,7 +249,7 @@ test('a client that resumes a TLS session still needs a certificate and key', op
 });
 
 test('a certificate for another host is accepted if verifyHost is false', options, async (t) => {
-  const { node: pem, elsewhere } = makeCertificates(t);
+  const { node: pem, wrongHost: elsewhere } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const a = await start(t, A, { tls: { ...pem, verifyHost: false }, epmd });
   await start(t, B, { tls: elsewhere, epmd });
@@ -271,7 +271,7 @@ test(
   'a missing or empty file, an invalid certificate and a mismatched key fail with bad_certificate',
   options,
   async (t) => {
-    const { node: pem, stranger } = makeCertificates(t);
+    const { node: pem, untrusted: stranger } = makeCertificates(t);
     const wrong = [
       { ...pem, cert: '/nowhere/cert.pem' },
       { ...pem, cert: '-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n' },
@@ -290,9 +290,9 @@ test(
 );
 
 /** Returns the `erl` arguments for TLS distribution with the certificate `name`. */
-function erlTls(folder: string, name: string): readonly string[] {
-  const own = `{cacertfile,"${folder}/authority.pem"},{certfile,"${folder}/${name}.pem"},{keyfile,"${folder}/${name}.key"},{verify,verify_peer}`;
-  const file = join(folder, `${name}.conf`);
+function erlTls(directory: string, name: string): readonly string[] {
+  const own = `{cacertfile,"${directory}/authority.pem"},{certfile,"${directory}/${name}.pem"},{keyfile,"${directory}/${name}.key"},{verify,verify_peer}`;
+  const file = join(directory, `${name}.conf`);
   writeFileSync(file, `[{server,[${own},{fail_if_no_peer_cert,true}]},{client,[${own}]}].\n`);
   return ['-proto_dist', 'inet_tls', '-ssl_dist_optfile', file];
 }
@@ -303,7 +303,7 @@ for (const threads of SYSTEM_THREADS) {
     const epmdPort = await freePort();
     const a = await start(t, LOCAL, { tls: certificates.node, threads, epmd: { port: epmdPort } });
     startEcho(a.node);
-    const args = erlTls(certificates.folder, 'node');
+    const args = erlTls(certificates.directory, 'node');
     const erl = await startErl({ name: 'erl@localhost', cookie, epmdPort, shortNames: true, args });
     t.after(() => erl.kill());
     assert.equal(await erl.eval(`net_adm:ping('${LOCAL}')`), 'pong');
@@ -317,7 +317,7 @@ for (const threads of SYSTEM_THREADS) {
     const certificates = makeCertificates(t);
     const epmdPort = await freePort();
     const a = await start(t, LOCAL, { tls: certificates.node, threads, epmd: { port: epmdPort } });
-    const args = erlTls(certificates.folder, 'node');
+    const args = erlTls(certificates.directory, 'node');
     const erl = await startErl({ name: 'erl@localhost', cookie, epmdPort, shortNames: true, args });
     t.after(() => erl.kill());
     await erl.eval('register(echo, spawn(fun Loop() -> receive {F, M} -> F ! M, Loop() end end))');
@@ -325,9 +325,9 @@ for (const threads of SYSTEM_THREADS) {
       const echo = tuple(atom('echo'), atom('erl@localhost'));
       const ref = self.monitor(echo);
       self.send(echo, tuple(self.pid, 'over tls'));
-      assert.equal(await self.receive(PATIENCE), 'over tls');
+      assert.equal(await self.receive(TIMEOUT), 'over tls');
       erl.kill();
-      assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, Exit.noconnection);
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
     });
   });
 }
@@ -344,7 +344,7 @@ test(
       cookie,
       epmdPort,
       shortNames: true,
-      args: erlTls(certificates.folder, 'stranger'),
+      args: erlTls(certificates.directory, 'stranger'),
     });
     t.after(() => erl.kill());
     assert.equal(await erl.eval(`net_adm:ping('${LOCAL}')`), 'pang');
@@ -356,13 +356,13 @@ test(
 test('a dial fails with tls_refused if an OTP node rejects the certificate', withErl, async (t) => {
   const certificates = makeCertificates(t);
   const epmdPort = await freePort();
-  const a = await start(t, LOCAL, { tls: certificates.stranger, epmd: { port: epmdPort } });
+  const a = await start(t, LOCAL, { tls: certificates.untrusted, epmd: { port: epmdPort } });
   const erl = await startErl({
     name: 'erl@localhost',
     cookie,
     epmdPort,
     shortNames: true,
-    args: erlTls(certificates.folder, 'node'),
+    args: erlTls(certificates.directory, 'node'),
   });
   t.after(() => erl.kill());
   assert.equal(await a.node.connect('erl@localhost'), false);
@@ -385,7 +385,7 @@ test(
     };
     for (const [i, socket] of [await open('127.0.0.1'), await open('127.0.0.2')].entries()) {
       connectTls({ socket, rejectUnauthorized: false }).on('error', () => undefined);
-      await until(() => a.refused.length > i, 'its refusal', PATIENCE.timeoutMs);
+      await until(() => a.refused.length > i, 'its refusal', TIMEOUT.timeoutMs);
       assert.equal(a.refused[i]?.code, 'tls_no_certificate');
     }
   },

@@ -8,7 +8,7 @@ import { repositoryRoot } from '../../tooling/repository.ts';
 import { readKnobs, UsageError } from './options.ts';
 import type { Knobs } from '../scenario.ts';
 
-export interface KnownSeed {
+export interface RegressionSeed {
   readonly scenario: string;
   readonly seed: number;
   readonly knobs: Knobs;
@@ -16,12 +16,12 @@ export interface KnownSeed {
 
 export const SEEDS_FILE = 'test/sim/seeds.txt';
 
-export function readKnownSeeds(): readonly KnownSeed[] {
-  return parseKnownSeeds(readFileSync(join(repositoryRoot, SEEDS_FILE), 'utf8'));
+export function readRegressionSeeds(): readonly RegressionSeed[] {
+  return parseRegressionSeeds(readFileSync(join(repositoryRoot, SEEDS_FILE), 'utf8'));
 }
 
-export function parseKnownSeeds(text: string): readonly KnownSeed[] {
-  const known: KnownSeed[] = [];
+export function parseRegressionSeeds(text: string): readonly RegressionSeed[] {
+  const known: RegressionSeed[] = [];
   for (const line of text.split('\n')) {
     const [scenario = '', seed = '', settings] = line.replace(/#.*/, '').trim().split(/\s+/);
     if (scenario === '') continue;

@@ -11,38 +11,38 @@ import type { Scenario } from '../scenario.ts';
 
 const PROGRESS_MS = 10_000;
 /** The number of seeds that one scenario runs before the next scenario takes over. */
-const TURN = 10;
+const SEEDS_PER_TURN = 10;
 
 export async function soak(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
   const running = scenarios.filter((scenario) => scenario.mustFail !== true);
   if (running.length === 0)
     throw new UsageError('Cannot soak a scenario that is broken on purpose. Choose another one.');
-  let isTold = false;
+  let isStopping = false;
   const stop = (): void => {
-    isTold = true;
+    isStopping = true;
   };
   process.on('SIGINT', stop).on('SIGTERM', stop);
   const startedMs = performance.now();
   const untilMs = options.minutes === null ? Infinity : startedMs + options.minutes * 60_000;
   const first = options.start > 1 ? options.start : (Math.floor(Date.now() / 1000) % 900_000) * 1000;
   const totals: Totals = { scenario: 'soak', seeds: 0, events: 0, seconds: 0, counts: {} };
-  let toldMs = startedMs;
+  let reportedMs = startedMs;
   try {
     if (!options.json)
       console.log(`Soaking ${running.length} scenarios, starting at seed ${first}. Press Ctrl-C to stop.`);
     for (let turn = 0; ; turn++) {
       for (const scenario of running) {
-        for (let i = 0; i < Math.ceil(TURN / (scenario.oneIn ?? 1)); i++) {
+        for (let i = 0; i < Math.ceil(SEEDS_PER_TURN / (scenario.oneIn ?? 1)); i++) {
           // Yield to the event loop, so that the signal handlers can run.
           await new Promise((resolve) => setImmediate(resolve));
           const nowMs = performance.now();
           totals.seconds = (nowMs - startedMs) / 1000;
-          if (isTold || nowMs >= untilMs) return finish(totals, options);
-          if (nowMs - toldMs >= PROGRESS_MS) {
-            toldMs = nowMs;
+          if (isStopping || nowMs >= untilMs) return finish(totals, options);
+          if (nowMs - reportedMs >= PROGRESS_MS) {
+            reportedMs = nowMs;
             progress(totals, options);
           }
-          const seed = first + turn * TURN + i;
+          const seed = first + turn * SEEDS_PER_TURN + i;
           const report = await scenario.run(seed, scenarioOptions(options, null));
           addTo(totals, report);
           if (report.violation === null) continue;

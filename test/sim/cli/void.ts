@@ -3,25 +3,25 @@
  * and printed with the command that replays it.
  */
 import { addTo, describeFailure, describeTotals } from './output.ts';
-import { readKnownSeeds, SEEDS_FILE } from './known.ts';
+import { readRegressionSeeds, SEEDS_FILE } from './known.ts';
 import { shrink } from './shrink.ts';
 import { UsageError } from './options.ts';
 import type { Failure, Totals } from './output.ts';
 import type { SimOptions } from './options.ts';
 import type { Scenario, ScenarioOptions } from '../scenario.ts';
 
-const SEEDS_OF_ONE = 300;
-const SEEDS_OF_MANY = 50;
+const SEEDS_SINGLE_SCENARIO = 300;
+const SEEDS_PER_SCENARIO = 50;
 
 export function scenarioOptions(options: SimOptions, print: ScenarioOptions['print']): ScenarioOptions {
   return { print, knobs: options.knobs, ...(options.off === null ? {} : { off: options.off }) };
 }
 
 /** Resolves with the exit code. */
-export async function runVoid(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
-  let code = options.name === 'all' && options.seed === null ? await runKnown(scenarios, options) : 0;
+export async function runScenarios(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
+  let code = options.name === 'all' && options.seed === null ? await runRegressionSeeds(scenarios, options) : 0;
   for (const scenario of scenarios) {
-    const asked = options.seeds ?? (scenarios.length === 1 ? SEEDS_OF_ONE : SEEDS_OF_MANY);
+    const asked = options.seeds ?? (scenarios.length === 1 ? SEEDS_SINGLE_SCENARIO : SEEDS_PER_SCENARIO);
     const share = scenarios.length === 1 ? 1 : (scenario.oneIn ?? 1);
     const count = options.seed === null ? Math.max(1, Math.ceil(asked / share)) : 1;
     code = Math.max(code, await runSeeds(scenario, options.seed ?? options.start, count, options));
@@ -53,9 +53,9 @@ async function runSeeds(scenario: Scenario, first: number, count: number, option
 }
 
 /** Runs the regression seeds in seeds.txt. */
-async function runKnown(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
+async function runRegressionSeeds(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
   let code = 0;
-  for (const { scenario: name, seed, knobs } of readKnownSeeds()) {
+  for (const { scenario: name, seed, knobs } of readRegressionSeeds()) {
     const scenario = scenarios.find((one) => one.name === name);
     if (scenario === undefined) throw new UsageError(`${SEEDS_FILE} names the unknown scenario '${name}'.`);
     const report = await scenario.run(seed, { ...scenarioOptions(options, null), knobs });

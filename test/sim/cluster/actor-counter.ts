@@ -1,6 +1,6 @@
 /** The actor of the simulation. It counts calls by appending their ids to a list, and each method returns that list. */
 import type { Actor } from '../../../kv/index.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { Ids } from './actor-history.ts';
 import type { PlannedCall } from './actor-plan.ts';
 import { sleepOn } from './lock-callers.ts';
@@ -13,7 +13,7 @@ export type Counter = Actor & { state: { ids: Ids } } & {
 /** The base class depends on the simulated copy of the library. `forward` adds the id to another actor. */
 export function defineCounter(
   world: World,
-  life: Life,
+  life: Incarnation,
   forward: (from: number, id: number, idempotencyKey: string) => Promise<void>,
 ): new () => Counter {
   return class extends world.system.Actor {

@@ -1,6 +1,6 @@
 /** Hosts counter actors on every node, calls and watches them as planned, and checks their histories. */
 import type { Actors, ActorCallOptions, StoreError } from '../../../kv/index.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import { defineCounter, type Counter } from './actor-counter.ts';
 import { ActorHistory, type Attempt, type Ids } from './actor-history.ts';
@@ -9,7 +9,7 @@ import type { Await } from './lock-work.ts';
 import type { Site, World } from './world.ts';
 
 interface Instance {
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly counters: Actors<Counter>;
   /** The latest state that the watcher of each actor has yielded. */
   readonly watched: Ids[];
@@ -18,14 +18,14 @@ interface Instance {
 /** A wake-up that no host knows is found by the next listing, which takes up to a minute. */
 const TIMERS_MS = 90_000;
 
-export class ActorWork {
+export class ActorWorkload {
   readonly counts = { acknowledgedCalls: 0, thrownCalls: 0, refusedCalls: 0, unknownCalls: 0, timers: 0 };
   readonly #world: World;
   readonly #parameters: ActorParameters;
   readonly #histories: readonly ActorHistory[];
   /** The value is null until the node has registered the type. */
-  readonly #instances = new Map<Life, Instance | null>();
-  readonly #open = new Map<Attempt, Life>();
+  readonly #instances = new Map<Incarnation, Instance | null>();
+  readonly #open = new Map<Attempt, Incarnation>();
   readonly #timerIds = new Set<number>();
   #planned = 0;
 
@@ -63,7 +63,7 @@ export class ActorWork {
     }
   }
 
-  onLifeOver(life: Life): void {
+  onLifeOver(life: Incarnation): void {
     for (const [attempt, owner] of this.#open) if (owner === life) this.#close(attempt, 'unknownCalls', 'node ended');
   }
 
@@ -91,7 +91,7 @@ export class ActorWork {
     ];
   }
 
-  async #host(life: Life): Promise<void> {
+  async #host(life: Incarnation): Promise<void> {
     const { idleMs, queueMax, keys } = this.#parameters;
     // Calls go to higher keys only, so that two actors never wait for each other.
     const forward = async (from: number, id: number, idempotencyKey: string): Promise<void> => {
@@ -163,13 +163,13 @@ export class ActorWork {
   }
 
   /** The loss of another node must stay hidden from the caller. */
-  #isExpected(code: string, life: Life, { timeoutMs }: ActorCallOptions): boolean {
+  #isExpected(code: string, life: Incarnation, { timeoutMs }: ActorCallOptions): boolean {
     if (code === 'timeout') return timeoutMs !== LONG_TIMEOUT_MS;
     if (code === 'overloaded') return this.#parameters.queueMax < this.#parameters.calls;
     return ['stopped', 'no_bucket'].includes(code) && (this.#world.sites[life.machine.place] as Site).isStopping;
   }
 
-  #close(attempt: Attempt, count: keyof ActorWork['counts'], detail: string): boolean {
+  #close(attempt: Attempt, count: keyof ActorWorkload['counts'], detail: string): boolean {
     const life = this.#open.get(attempt);
     if (life === undefined) return false;
     this.#open.delete(attempt);

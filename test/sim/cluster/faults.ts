@@ -33,7 +33,7 @@ export class Faults {
 
   plan(fault: PlannedFault): void {
     this.#world.clockwork.after(fault.atMs, () =>
-      fault.awaitsSave === true ? this.#awaitingSave.push(fault) : this.#strike(fault),
+      fault.awaitsSave === true ? this.#awaitingSave.push(fault) : this.#inject(fault),
     );
   }
 
@@ -42,7 +42,7 @@ export class Faults {
     const fault = this.#awaitingSave.length > 0 && random.chance(0.3) ? this.#awaitingSave.shift() : undefined;
     if (fault === undefined) return;
     const a = random.chance(0.5) && place !== fault.b ? place : fault.a;
-    this.#later(random.pick([0, random.between(0, 4 * parameters.latencyMs[1])]), () => this.#strike({ ...fault, a }));
+    this.#later(random.pick([0, random.between(0, 4 * parameters.latencyMs[1])]), () => this.#inject({ ...fault, a }));
   }
 
   /** Ends the faults, and starts or resumes every node. */
@@ -59,7 +59,7 @@ export class Faults {
     }
   }
 
-  #strike(fault: PlannedFault): void {
+  #inject(fault: PlannedFault): void {
     const { sites, network, random } = this.#world;
     const site = sites[fault.a] as Site;
     const { forMs } = fault;
@@ -69,19 +69,19 @@ export class Faults {
         this.#world.note(fault.a, 'connection breaks', `to n${fault.b + 1}`);
         return network.break(fault.a, fault.b, () => (random.chance(0.2) ? forMs : random.between(0, 5)));
       case 'partition':
-        return this.#partition(fault.side, fault.isOneWay, fault.isTold, forMs);
+        return this.#partition(fault.side, fault.isOneWay, fault.isNoticed, forMs);
       case 'nodeSplit':
-        return this.#partition(1 << fault.a, false, fault.isTold, forMs);
+        return this.#partition(1 << fault.a, false, fault.isNoticed, forMs);
       case 'link':
         this.#world.note(fault.a, 'is partitioned', `from n${fault.b + 1}`);
-        this.#cut(fault.a, fault.b, fault.isTold, fault.roll * LINK_MS_MAX);
+        this.#cut(fault.a, fault.b, fault.isNoticed, fault.roll * LINK_MS_MAX);
         return this.#cut(fault.b, fault.a, false, fault.roll * LINK_MS_MAX);
       case 'slow':
         this.#world.note(fault.a, 'slow', `to n${fault.b + 1}`);
         network.slow(fault.a, fault.b, 5 + fault.roll * 100);
         return this.#later(forMs, () => network.slow(fault.a, fault.b, 1));
       case 'crash':
-        return this.#crash(site, fault.isTold, forMs);
+        return this.#crash(site, fault.isNoticed, forMs);
       case 'blackout':
         return this.#blackout(sites, forMs);
       case 'membersOut':
@@ -151,10 +151,10 @@ export class Faults {
     else this.#world.network.block(from, to);
   }
 
-  #crash(site: Site, isTold: boolean, forMs: number): void {
+  #crash(site: Site, isNoticed: boolean, forMs: number): void {
     if (site.life === null || !this.#mayEnd(site)) return;
     this.counts.crashes += 1;
-    this.#world.crash(site, isTold);
+    this.#world.crash(site, isNoticed);
     this.#later(RESTART_MS + forMs, () => this.#world.start(site));
   }
 
@@ -184,35 +184,35 @@ export class Faults {
   }
 
   /** Removes one or two members in a row. They stop before the request, or while it waits. */
-  async #shrink(at: Site, { roll, isTold, forMs }: PlannedFault): Promise<void> {
+  async #shrink(at: Site, { roll, isNoticed, forMs }: PlannedFault): Promise<void> {
     const status = at.quorate?.status;
     if (status == null) return;
     const members = this.#world.sites.filter((site) => site !== at && status.members.includes(site.name));
     const leaving = members.slice(roll < 0.5 ? -1 : -2);
     const resize = (): Promise<void> => this.#operators.resize(at, Math.max(1, status.clusterSize - leaving.length));
-    const resized = isTold ? resize() : null;
+    const resized = isNoticed ? resize() : null;
     for (const site of leaving) await this.#stop(site);
     await (resized ?? resize());
     for (const site of leaving) this.#startAgain(site, forMs);
   }
 
   /** Crashes the machine, which restarts with an empty disk. */
-  #wipe(site: Site, { isTold, forMs }: PlannedFault): void {
+  #wipe(site: Site, { isNoticed, forMs }: PlannedFault): void {
     if (!this.#mayLoseData(site)) return;
-    this.#crash(site, isTold, forMs);
+    this.#crash(site, isNoticed, forMs);
     if (site.life !== null) return;
     this.#world.note(site.place, 'loses its data directory');
     this.counts.losses += 1;
-    site.folders.clear();
+    site.directories.clear();
     this.#world.wiped.add(site);
     this.#hardStates.loseDirectory(site);
   }
 
   /** Crashes the machine, and truncates one of its table files or flips a bit in it. */
-  #damage(site: Site, { isTold, forMs, roll }: PlannedFault): void {
+  #damage(site: Site, { isNoticed, forMs, roll }: PlannedFault): void {
     if (!this.#mayLoseData(site)) return;
-    this.#crash(site, isTold, forMs);
-    const [hard, disk] = [this.#hardStates.of(site), site.folders.get(TABLES)];
+    this.#crash(site, isNoticed, forMs);
+    const [hard, disk] = [this.#hardStates.of(site), site.directories.get(TABLES)];
     // The only member of a cluster refuses to start with damaged tables.
     if (disk === undefined || !hard?.syncedEpoch || hard.config?.members.length === 1) return;
     const names = disk.names().filter((name) => name.startsWith(`${hard.generation}.`));
@@ -224,7 +224,7 @@ export class Faults {
     if (!names.includes(name) || this.#hardStates.hasLostTables(site)) return;
     this.#world.note(site.place, 'has a damaged file', name);
     this.counts.losses += 1;
-    if (this.#world.random.chance(0.5)) disk.rot(name, 15);
+    if (this.#world.random.chance(0.5)) disk.flipBit(name, 15);
     else disk.cut(name, 0);
     this.#hardStates.loseTables(site);
   }
@@ -242,7 +242,7 @@ export class Faults {
 
   /** Makes syncs fail with this probability. It skips the only member of a cluster, which would refuse to start. */
   #failSyncs(site: Site, chance: number): void {
-    const disk = site.folders.get(TABLES);
+    const disk = site.directories.get(TABLES);
     if (disk === undefined || (this.#hardStates.of(site)?.config?.members.length ?? 1) === 1) return;
     this.#world.note(site.place, 'syncs fail', `with a chance of ${chance}`);
     disk.failure = chance;
@@ -268,12 +268,12 @@ export class Faults {
   }
 
   /** Fills the disk. The node often crashes when the fault ends, and then restarts from what it had saved before. */
-  #fillDisk(site: Site, { forMs, roll, isTold }: PlannedFault): void {
+  #fillDisk(site: Site, { forMs, roll, isNoticed }: PlannedFault): void {
     this.counts.fullDisks += 1;
     this.#world.note(site.place, 'disk is full');
     site.fullDisk += 1;
     this.#later(forMs, () => {
-      if (roll < 0.7) this.#crash(site, isTold, roll * forMs);
+      if (roll < 0.7) this.#crash(site, isNoticed, roll * forMs);
       this.#freeDisk(site, 1);
     });
   }

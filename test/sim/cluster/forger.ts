@@ -8,7 +8,7 @@ import type { RegisterReply } from '../../../kv/paxos/messages.ts';
 import type { BucketContext } from './system.ts';
 import type { Site, World } from './world.ts';
 
-const AGAIN_MS = 0.3;
+const INTERVAL_MS = 0.3;
 
 export class Forger {
   readonly counts = { forged: 0 };
@@ -21,7 +21,7 @@ export class Forger {
   forge(untilMs: number): void {
     const { clockwork, sites } = this.#world;
     for (const [place, to] of sites.entries()) this.#answer(sites[(place + 1) % sites.length] as Site, to);
-    if (clockwork.nowMs < untilMs) clockwork.after(AGAIN_MS, () => this.forge(untilMs));
+    if (clockwork.nowMs < untilMs) clockwork.after(INTERVAL_MS, () => this.forge(untilMs));
   }
 
   #answer(from: Site, to: Site): void {

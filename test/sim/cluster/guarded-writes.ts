@@ -2,21 +2,21 @@
  * Lock holders write to a key with their fencing token. Some writes are late, like those of a paused holder that does
  * not know that it has lost the lock. The tokens must order the writes regardless of the clocks.
  */
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { Hold, Quorate } from './system.ts';
 import type { World } from './world.ts';
 
 export interface Writer {
   readonly name: string;
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly quorate: Quorate;
   readonly hold: Hold;
   /** Whether no later holder can exist, so that the write must not be fenced. */
   readonly isLast: () => boolean;
 }
 
-export class GuardedWrites {
+export class FencedWrites {
   readonly counts = { written: 0, fenced: 0 };
   readonly #world: World;
   /** The highest token of an acknowledged write, by the key of the lock. */

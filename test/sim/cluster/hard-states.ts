@@ -20,7 +20,7 @@ export class HardStates {
 
   /** The hard state that would survive a power loss. It is the same object until the file changes. */
   of(site: Site): HardState | null {
-    const bytes = site.folders.get(DATA_DIR)?.syncedBytes('hard-state');
+    const bytes = site.directories.get(DATA_DIR)?.syncedBytes('hard-state');
     if (bytes === undefined) return null;
     const known = this.#files.get(site);
     if (known?.bytes === bytes) return known.hard;

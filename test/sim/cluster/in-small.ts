@@ -10,7 +10,7 @@ const limit = (module: string, name: string, from: string, to: number): ModuleRe
   to: `const ${name} = ${to};`,
 });
 
-export const IN_SMALL: readonly ModuleReplacement[] = [
+export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/storage/keys/key-table', 'CACHED_BYTES_MAX', '4 * 1024 * 1024', 0),
   limit('kv/storage/keys/text-map', 'FIRST_WORDS', '128', 8),
   limit('kv/bucket/acceptor/bound-keys', 'PLAIN_MAX', '16', 0),

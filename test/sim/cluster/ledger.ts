@@ -5,7 +5,7 @@
  */
 import { decodeValue, encodeKey } from '../../../kv/key.ts';
 import { isComplete, transferQuorum } from '../../../kv/paxos/transfer.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { HardStates } from './hard-states.ts';
 import type { Site, World } from './world.ts';
@@ -32,8 +32,8 @@ export class Ledger {
   readonly counts = { ledgerWrites: 0, ledgerDeletes: 0 };
   readonly #world: World;
   readonly #hardStates: HardStates;
-  readonly #open: Set<{ readonly life: Life }> = new Set();
-  readonly #runsBucket: Map<Life, boolean> = new Map();
+  readonly #open: Set<{ readonly life: Incarnation }> = new Set();
+  readonly #runsBucket: Map<Incarnation, boolean> = new Map();
   #items: Item[] = [];
   #created = 0;
   #isHealed = false;

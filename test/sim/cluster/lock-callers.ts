@@ -1,7 +1,7 @@
 /** The callers of `Paxtor.lock`, `withLock` and `withLocks`, and what they do while they hold a lock. */
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
-import { GuardedWrites } from './guarded-writes.ts';
+import { FencedWrites } from './guarded-writes.ts';
 import { isHolding, type Holder, type LockChecks } from './lock-checks.ts';
 import type { LockParameters, PlannedRequest } from './lock-plan.ts';
 import type { Hold, Quorate, Self } from './system.ts';
@@ -12,7 +12,7 @@ export interface Call {
   readonly name: string;
   readonly request: PlannedRequest;
   readonly self: Self;
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly quorate: Quorate;
   readonly sinceMs: number;
   readonly wait: {
@@ -41,19 +41,19 @@ export function promptMs({ parameters }: World): number {
   return 500 + 80 * parameters.latencyMs[1];
 }
 
-export function sleepOn(life: Life, ms: number): Promise<void> {
+export function sleepOn(life: Incarnation, ms: number): Promise<void> {
   return new Promise((resolve) => life.after(ms, '', resolve));
 }
 
 export class LockCallers {
-  readonly writes: GuardedWrites;
+  readonly writes: FencedWrites;
   readonly #context: CallerContext;
   /** The grants so far, for the FIFO check. They are recorded only in runs without faults and steals. */
   readonly #grants: { readonly call: Call; readonly token: number }[] = [];
 
   constructor(context: CallerContext) {
     this.#context = context;
-    this.writes = new GuardedWrites(context.world);
+    this.writes = new FencedWrites(context.world);
   }
 
   async process(call: Call): Promise<void> {

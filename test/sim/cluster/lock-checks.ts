@@ -3,7 +3,7 @@
  * `remainingMs` guarantees.
  */
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Hold } from './system.ts';
@@ -13,7 +13,7 @@ export interface Holder {
   readonly name: string;
   /** What it holds, such as `lock 1` or `leader 0`. */
   readonly resource: string;
-  readonly life: Life;
+  readonly life: Incarnation;
   /** Null for a `{ global }` name and a cron job. */
   readonly hold: Hold | null;
   /** Whether it still acts as the holder: its process is alive, or its function has not been told to stop. */
@@ -46,8 +46,8 @@ export class LockChecks {
   readonly #holders = new Map<string, Tracked[]>();
   readonly #active = new Map<string, readonly Tracked[]>();
   /** A sleep shows only on the system clock, so a node whose clock was also set back may not notice it. */
-  readonly #stepped = new WeakSet<Life>();
-  readonly #slept = new WeakSet<Life>();
+  readonly #stepped = new WeakSet<Incarnation>();
+  readonly #slept = new WeakSet<Incarnation>();
 
   constructor(world: World, locks: LockParameters) {
     this.#world = world;
@@ -84,7 +84,7 @@ export class LockChecks {
   }
 
   /** Checks that no holder still relies on a lease that has expired. */
-  onLeaseExpired(owner: Life): void {
+  onLeaseExpired(owner: Incarnation): void {
     const holders = [...this.#active.values()].flat().filter(({ life }) => life === owner && !life.isOver);
     const unaware = holders.find(({ hold }) => (hold?.remainingMs() ?? 0) > 0);
     if (unaware !== undefined)

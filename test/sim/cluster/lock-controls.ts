@@ -102,9 +102,9 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'queue.splice(queue.filter(({ token }) => token !== null).length, 0, entry);',
   ]),
   control('guards-forgotten', 'a key refuses a write with a lower token than it remembers', 'locks/calm', [
-    'paxos/guard',
-    '(known.lock !== guard.lock || guard.token < known.token)',
-    'known.lock !== guard.lock',
+    'paxos/fencing',
+    '(known.lock !== fencing.lock || fencing.token < known.token)',
+    'known.lock !== fencing.lock',
   ]),
   control(
     'batch-unresolved',

@@ -36,7 +36,7 @@ const FAILURES: readonly ((stage: Stage) => PlannedFault[])[] = [
 export function drawSleep(random: Random, parameters: Parameters): Plot {
   const sleep = (stage: Stage): PlannedFault[] => [
     fault(stage, 'sleep', { forMs: 2 * stage.leaseMs + 1000 }),
-    fault(stage, 'nodeSplit', { forMs: 3 * stage.leaseMs + 1000, isTold: false }),
+    fault(stage, 'nodeSplit', { forMs: 3 * stage.leaseMs + 1000, isNoticed: false }),
   ];
   return drawTakeover(random, parameters, [sleep]);
 }
@@ -74,17 +74,17 @@ function isolateInTurn(stage: Stage): PlannedFault[] {
 
 function changeMembers(stage: Stage): PlannedFault[] {
   const atMs = stage.atMs + stage.random.between(50, 500);
-  return [cannotSend(stage), fault(stage, 'wipe', { a: stage.others[2] as number, atMs, forMs: 0, isTold: true })];
+  return [cannotSend(stage), fault(stage, 'wipe', { a: stage.others[2] as number, atMs, forMs: 0, isNoticed: true })];
 }
 
 /** Blocks the messages that the holder sends. The holder still receives messages. */
 function cannotSend(stage: Stage): PlannedFault {
   const side = stage.others.reduce((bits, place) => bits | (1 << place), 0);
-  return fault(stage, 'partition', { side, isOneWay: true, isTold: false });
+  return fault(stage, 'partition', { side, isOneWay: true, isNoticed: false });
 }
 
 function fault(stage: Stage, kind: PlannedFault['kind'], more: Partial<PlannedFault> = {}): PlannedFault {
   const { random, holder, others, atMs, forMs } = stage;
-  const usual = { side: 0, isOneWay: false, isTold: random.chance(0.5), roll: random.unit() };
+  const usual = { side: 0, isOneWay: false, isNoticed: random.chance(0.5), roll: random.unit() };
   return { atMs, kind, a: holder, b: others[0] as number, forMs, ...usual, ...more };
 }

@@ -2,9 +2,9 @@
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
 import { lockPrefix } from '../../../kv/coordination/service/queue.ts';
 import { decodeKey } from '../../../kv/key.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
-import type { GuardedWrites } from './guarded-writes.ts';
+import type { FencedWrites } from './guarded-writes.ts';
 import { LockCallers, promptMs, sleepOn, type Call, type CallerContext } from './lock-callers.ts';
 import { isHolding, LockChecks } from './lock-checks.ts';
 import { plainRequest, ROLE_KINDS, type LockParameters, type PlannedRequest, type RequestKind } from './lock-plan.ts';
@@ -26,13 +26,13 @@ const SWEPT_MS = 150_000;
 
 interface OpenRequest {
   readonly request: PlannedRequest;
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly quorate: Quorate;
   readonly abort: AbortController;
   readonly pid: Pid;
 }
 
-export class LockWork implements CallerContext {
+export class LockWorkload implements CallerContext {
   readonly world: World;
   readonly locks: LockParameters;
   readonly checks: LockChecks;
@@ -42,8 +42,8 @@ export class LockWork implements CallerContext {
   readonly #roleCallers: RoleCallers;
   readonly #open = new Map<number, OpenRequest>();
   /** For each node, a background process that runs until all requests have ended. */
-  readonly #residents = new Map<Life, Pid>();
-  #hasResidents = false;
+  readonly #backgroundPids = new Map<Incarnation, Pid>();
+  #runsBackground = false;
   #planned = 0;
   #progressMs = 0;
 
@@ -57,7 +57,7 @@ export class LockWork implements CallerContext {
     this.#roleCallers = new RoleCallers(this);
   }
 
-  get writes(): GuardedWrites {
+  get writes(): FencedWrites {
     return this.#lockCallers.writes;
   }
 
@@ -77,7 +77,7 @@ export class LockWork implements CallerContext {
   }
 
   begin(requests: readonly PlannedRequest[]): void {
-    this.#hasResidents = true;
+    this.#runsBackground = true;
     for (const request of requests) this.#plan(request, false);
   }
 
@@ -85,15 +85,15 @@ export class LockWork implements CallerContext {
   check(): void {
     this.checks.check();
     if (this.isCalm) this.#checkProgress();
-    for (const { life, quorate, isStopping } of this.#hasResidents ? this.world.sites : [])
-      if (life !== null && quorate !== null && !life.isFrozen && !isStopping && !this.#residents.has(life))
-        this.#residents.set(
+    for (const { life, quorate, isStopping } of this.#runsBackground ? this.world.sites : [])
+      if (life !== null && quorate !== null && !life.isFrozen && !isStopping && !this.#backgroundPids.has(life))
+        this.#backgroundPids.set(
           life,
-          quorate.node.spawn((self) => this.#reside(self, life)),
+          quorate.node.spawn((self) => this.#runBackground(self, life)),
         );
   }
 
-  onLifeOver(life: Life): void {
+  onLifeOver(life: Incarnation): void {
     for (const [id, open] of this.#open) if (open.life === life) this.#close(id, 'its node has ended');
   }
 
@@ -112,9 +112,9 @@ export class LockWork implements CallerContext {
       for (const kind of kinds) this.#plan(plainRequest(++id, kind, random.pick(sites).place, key), true);
     await until(() => (this.openCount === 0 ? [] : [`not served after healing: ${this.describeOpen()}`]));
     if (this.locks.hasRoles) await until(() => this.#roleCallers.describeMissing(ticks));
-    this.#hasResidents = false;
+    this.#runsBackground = false;
     for (const { life, quorate } of sites) {
-      const pid = life && this.#residents.get(life);
+      const pid = life && this.#backgroundPids.get(life);
       if (pid) quorate?.node.spawn((self) => self.exit(pid, system.Exit.kill));
     }
     let [leaks, checkedMs] = [[] as string[], -Infinity];
@@ -131,7 +131,7 @@ export class LockWork implements CallerContext {
     const { life, quorate } = this.world.sites[0] as Site;
     let missing = ['the locks cannot be listed'];
     quorate?.node.spawn(async () => {
-      for (; missing.length > 0; await sleepOn(life as Life, RETRY_MS)) {
+      for (; missing.length > 0; await sleepOn(life as Incarnation, RETRY_MS)) {
         const listed = await this.world.system.Paxtor.query().catch(() => null);
         const stranded = listed?.filter(({ key }) => typeof key === 'number');
         missing =
@@ -159,8 +159,8 @@ export class LockWork implements CallerContext {
     return [...keys.filter((key) => key.startsWith(lockPrefix())), ...leases.slice(this.world.sites.length)];
   }
 
-  async #reside(self: Self, life: Life): Promise<void> {
-    if (this.locks.hasRoles) await this.#roleCallers.reside(self, life);
+  async #runBackground(self: Self, life: Incarnation): Promise<void> {
+    if (this.locks.hasRoles) await this.#roleCallers.startBackground(self, life);
     const { signal } = self;
     const untilLost = (hold: Hold): Promise<unknown> => {
       const state = { isActive: () => isHolding(hold), isPromiseVoid: () => signal.aborted };
@@ -217,7 +217,7 @@ export class LockWork implements CallerContext {
       close('done', true);
     } catch (error) {
       if (self.signal.aborted || call.life.isOver) return;
-      close(this.#judgeError(call, error), false);
+      close(this.#checkError(call, error), false);
       // The exit of the process would remove a request that the error has left behind.
       if (request.kind === 'process') await self.receive();
     }
@@ -230,7 +230,7 @@ export class LockWork implements CallerContext {
   }
 
   /** Fails the run unless the request may end with this error, and returns the error's code. */
-  #judgeError({ name, request: { kind, mode } }: Call, error: unknown): string {
+  #checkError({ name, request: { kind, mode } }: Call, error: unknown): string {
     const { CallError, StartError } = this.world.system;
     const { code = '' } = error as { code?: string };
     const isServer = kind === 'singleton' || kind === 'global';

@@ -31,7 +31,7 @@ export function drawLoss(random: Random, parameters: Parameters): Plot {
   const lostMs = beginMs + random.between(0, steps.length * stepMs);
   return {
     requests: [],
-    faults: [...steps, { ...fault('crash', lostMs), isTold: random.chance(0.3) }],
+    faults: [...steps, { ...fault('crash', lostMs), isNoticed: random.chance(0.3) }],
     busyMs: lostMs + 2 * silenceMsOf({ threads: 0, netTicktimeMs }) + 10 * stepMs,
   };
 }

@@ -13,7 +13,7 @@ export interface Step {
   /** The logical time at which the call ended, whether or not it succeeded. */
   endedAt: number;
   isRefused?: boolean;
-  wasThere?: boolean;
+  existed?: boolean;
   read?: number | null;
 }
 
@@ -30,8 +30,11 @@ const isAnswered = ({ answeredAt }: Step): boolean => answeredAt !== Infinity;
 /** Checks that a listing is as consistent as a read if no write of the key overlaps it, even after abandoned writes. */
 export function assertListed(key: string, steps: readonly Step[]): void {
   const writes = steps.filter(isWrite);
-  const isCalm = (list: Step): boolean => writes.every((w) => w.endedAt < list.calledAt || list.endedAt < w.calledAt);
-  const history = steps.filter((step) => isWrite(step) || (step.kind === 'list' ? isCalm(step) : isAnswered(step)));
+  const overlapsNoWrite = (list: Step): boolean =>
+    writes.every((w) => w.endedAt < list.calledAt || list.endedAt < w.calledAt);
+  const history = steps.filter(
+    (step) => isWrite(step) || (step.kind === 'list' ? overlapsNoWrite(step) : isAnswered(step)),
+  );
   // An acknowledged `set` supersedes all earlier abandoned writes, so the search can start over there.
   const spans: Step[][] = [[]];
   for (const step of history) {
@@ -45,8 +48,8 @@ export function assertListed(key: string, steps: readonly Step[]): void {
   }
 }
 
-function apply({ kind, calledAt, wasThere, read }: Step, state: number | null): number | null | undefined {
-  if (wasThere === (state === null) || (read !== undefined && read !== state)) return undefined;
+function apply({ kind, calledAt, existed, read }: Step, state: number | null): number | null | undefined {
+  if (existed === (state === null) || (read !== undefined && read !== state)) return undefined;
   return kind === 'set' ? calledAt : kind === 'delete' ? null : state;
 }
 
@@ -65,9 +68,9 @@ export function isUpToDate(watch: Watch, steps: readonly Step[]): boolean {
  * Checks that a watch reports only values that were written, in order. Between two acknowledged values, it must report
  * every acknowledged change or a gap.
  */
-export function assertTold(watch: Watch, key: string, steps: readonly Step[]): void {
+export function assertWatched(watch: Watch, key: string, steps: readonly Step[]): void {
   const wrong = (what: string): Violation => new Violation(`${watch.name}: ${key} ${what}`);
-  const changes = steps.filter((step) => isWrite(step) && isAnswered(step) && step.wasThere !== false);
+  const changes = steps.filter((step) => isWrite(step) && isAnswered(step) && step.existed !== false);
   let [token, before] = [0, Infinity];
   const since = new Set<string>();
   for (const event of eventsOf(watch, key)) {

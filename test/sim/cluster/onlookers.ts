@@ -2,28 +2,28 @@
  * Sets and deletes registers from one node at a time, while every node lists and watches them. The results are checked
  * in `list-watch-checks.ts`.
  */
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
-import { assertListed, assertTold, isUpToDate, type Step, type Watch } from './onlooker-checks.ts';
+import { assertListed, assertWatched, isUpToDate, type Step, type Watch } from './onlooker-checks.ts';
 import type { Site, World } from './world.ts';
 
 const prefix = 'seen ';
 /** Each key has its own maximum pause between writes. Some keys are always busy, and others are purged in between. */
 const KEYS = [20, 150, 600, 3000].map((pauseMs, i) => ({ key: `${prefix}${i}`, pauseMs }));
 /** A key that is put once, in a fast round, and never deleted. */
-const LASTING = `${prefix}always`;
+const PERMANENT_KEY = `${prefix}always`;
 const LIST_PAUSE_MS = 60;
-const PATIENCE_MS = 30_000;
+const CATCH_UP_MS = 30_000;
 
-export class Onlookers {
+export class ListWatchWorkload {
   readonly counts = { lists: 0, watchEvents: 0, gaps: 0 };
   readonly #world: World;
   readonly #steps: Step[] = [];
-  readonly #watches: Map<Watch, Life> = new Map();
+  readonly #watches: Map<Watch, Incarnation> = new Map();
   /** The continuation of each call that is in flight. */
-  readonly #open: Map<() => void, Life> = new Map();
+  readonly #open: Map<() => void, Incarnation> = new Map();
   #stamp = 0;
-  #lastsSince = Infinity;
+  #permanentSince = Infinity;
 
   constructor(world: World) {
     this.#world = world;
@@ -35,14 +35,14 @@ export class Onlookers {
 
   begin(untilMs: number): void {
     this.#run(async () => {
-      const put = await this.#world.system.PaxosKV.put(LASTING, [0]).catch(() => null);
-      if (put?.ok === true) this.#lastsSince = ++this.#stamp;
+      const put = await this.#world.system.PaxosKV.put(PERMANENT_KEY, [0]).catch(() => null);
+      if (put?.ok === true) this.#permanentSince = ++this.#stamp;
     });
     for (const { key, pauseMs } of KEYS) this.#repeat(pauseMs, untilMs, (site) => this.#use(site, key));
     for (const _ of this.#world.sites) this.#repeat(LIST_PAUSE_MS, untilMs, (site) => this.#list(site));
   }
 
-  onLifeOver(life: Life): void {
+  onLifeOver(life: Incarnation): void {
     for (const [next, of] of this.#open) if (of === life) next();
   }
 
@@ -53,21 +53,21 @@ export class Onlookers {
   /** Checks that the running watches catch up with the final reads. It runs after `readEverything`. */
   async finish(): Promise<void> {
     const isBehind = (watch: Watch): boolean => !watch.hasEnded && !isUpToDate(watch, this.#steps);
-    const going = (): Watch[] => [...this.#watches].flatMap(([watch, life]) => (life.isOver ? [] : [watch]));
-    await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => !going().some(isBehind));
-    const told = going().map((watch) => ({ ...watch, events: [...watch.events] }));
-    if (told.some(isBehind)) {
+    const running = (): Watch[] => [...this.#watches].flatMap(([watch, life]) => (life.isOver ? [] : [watch]));
+    await this.#world.run(this.#world.nowMs + CATCH_UP_MS, () => !running().some(isBehind));
+    const snapshots = running().map((watch) => ({ ...watch, events: [...watch.events] }));
+    if (snapshots.some(isBehind)) {
       // A write with an unknown outcome may have taken effect after the reads, so read again. Events that these new
       // reads cause do not count, because the events were copied above.
       this.readEverything();
-      await this.#world.run(this.#world.nowMs + PATIENCE_MS, () => this.openCount === 0);
+      await this.#world.run(this.#world.nowMs + CATCH_UP_MS, () => this.openCount === 0);
     }
-    const behind = told.find(isBehind);
+    const behind = snapshots.find(isBehind);
     if (behind !== undefined) throw new Violation(`${behind.name} has not caught up with the final values`);
     for (const { key } of KEYS) {
       const steps = this.#steps.filter((step) => step.key === key && !step.isRefused);
       assertListed(key, steps);
-      for (const watch of this.#watches.keys()) if (watch.keys.includes(key)) assertTold(watch, key, steps);
+      for (const watch of this.#watches.keys()) if (watch.keys.includes(key)) assertWatched(watch, key, steps);
     }
   }
 
@@ -106,7 +106,7 @@ export class Onlookers {
     this.#world.note(place, `${kind} ${step.calledAt}`, key);
     try {
       if (kind === 'set') await kv.set(key, [step.calledAt], { timeoutMs });
-      else if (kind === 'delete') step.wasThere = await kv.delete(key, { timeoutMs });
+      else if (kind === 'delete') step.existed = await kv.delete(key, { timeoutMs });
       else step.read = (await kv.get<number[]>(key, { timeoutMs, noQuorum: 'retry' }))?.[0] ?? null;
       step.answeredAt = ++this.#stamp;
     } catch (error) {
@@ -122,8 +122,8 @@ export class Onlookers {
     const calledAt = ++this.#stamp;
     const list = await this.#world.system.PaxosKV.keys({ prefix, strict: true });
     if (!list.ok) return;
-    if (this.#lastsSince < calledAt && !list.value.includes(LASTING))
-      throw new Error(`a listing lacks the key '${LASTING}'`);
+    if (this.#permanentSince < calledAt && !list.value.includes(PERMANENT_KEY))
+      throw new Error(`a listing lacks the key '${PERMANENT_KEY}'`);
     this.counts.lists += 1;
     this.#world.note(place, `list ${calledAt}`, list.value.join(', '));
     const endedAt = ++this.#stamp;
@@ -134,12 +134,12 @@ export class Onlookers {
         calledAt,
         answeredAt: endedAt,
         endedAt,
-        wasThere: list.value.includes(key),
+        existed: list.value.includes(key),
       });
   }
 
   /** Watches one key, or all keys if the key is null. */
-  async #watch(life: Life, one: string | null): Promise<void> {
+  async #watch(life: Incarnation, one: string | null): Promise<void> {
     const keys = one === null ? KEYS.map(({ key }) => key) : [one];
     const name = `the watch of ${one ?? 'all keys'} on ${life.machine.name}`;
     const watch: Watch = { name, keys, events: [], hasEnded: false };
@@ -156,7 +156,7 @@ export class Onlookers {
     watch.hasEnded = true;
   }
 
-  #fail(life: Life, error: unknown): void {
+  #fail(life: Incarnation, error: unknown): void {
     if (!life.isOver)
       this.#world.fail(new Violation(`a write, listing or watch on ${life.machine.name} failed: ${String(error)}`));
   }

@@ -30,7 +30,7 @@ export interface Parameters {
   /** Whether a faulty process forges the replies of members (forger.ts). */
   readonly isForged: boolean;
   /** Whether additional keys are written, listed and watched during the run. */
-  readonly hasOnlookers: boolean;
+  readonly hasListsAndWatches: boolean;
   /** Machines lose their data even if the cluster cannot recover from that without a reset. */
   readonly isReckless: boolean;
   readonly latencyMs: readonly [least: number, most: number];
@@ -76,7 +76,7 @@ export interface Spec {
   /** The maximum duration of a fault. */
   readonly faultMsMax?: number;
   readonly isForged?: true;
-  readonly hasOnlookers?: true;
+  readonly hasListsAndWatches?: true;
   readonly isReckless?: true;
   readonly isInMemory?: true;
   /** The library runs with the limits of small-limits.ts. */
@@ -131,7 +131,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
     saveMs: random.pick(spec.saveMs ?? SAVE_MS),
     faultMsMax: spec.faultMsMax ?? Infinity,
     isForged: spec.isForged ?? false,
-    hasOnlookers: spec.hasOnlookers ?? false,
+    hasListsAndWatches: spec.hasListsAndWatches ?? false,
     isReckless: spec.isReckless ?? false,
     storage: spec.isInMemory === true ? 'memory' : 'disk',
     netTicktimeMs: random.pick(spec.netTicktimeMs ?? [1000, 2000, 4000]),

@@ -21,7 +21,7 @@ export interface PlannedOperation {
   readonly ownerEndsMs: number | null;
   readonly untilMs: number;
   readonly timeoutMs: number;
-  readonly isPatient: boolean;
+  readonly retriesWithoutQuorum: boolean;
 }
 
 export type BindKind = 'pid' | 'node' | 'key' | 'until';
@@ -36,7 +36,7 @@ export interface PlannedFault {
   /** A bit mask of the machines on one side of a partition. */
   readonly side: number;
   readonly isOneWay: boolean;
-  readonly isTold: boolean;
+  readonly isNoticed: boolean;
   readonly forMs: number;
   /** A random number between 0 and 1 for any further choice that the fault makes. */
   readonly roll: number;
@@ -115,7 +115,7 @@ function drawOperation(random: Random, parameters: Parameters, index: number): P
     ownerEndsMs: random.chance(0.8) ? random.between(0, busyMs * 0.5) : null,
     untilMs: random.between(-100, busyMs),
     timeoutMs: random.chance(0.2) ? random.between(5, 200) : 10_000,
-    isPatient: random.chance(0.2),
+    retriesWithoutQuorum: random.chance(0.2),
   };
 }
 
@@ -134,7 +134,7 @@ export function drawFault(random: Random, { busyMs, machines, faultMsMax }: Para
     b: (a + 1 + random.below(machines - 1)) % machines,
     side: random.below(2 ** machines),
     isOneWay: random.chance(0.3),
-    isTold: random.chance(0.6),
+    isNoticed: random.chance(0.6),
     forMs: Math.min(faultMsMax, random.chance(0.2) ? random.between(1000, 6000) : random.between(5, 800)),
     roll: random.unit(),
   };

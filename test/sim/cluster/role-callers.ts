@@ -2,7 +2,7 @@
  * The callers of leaders, singletons, `{ global }` names, `once` and `cron`, and the checks that are specific to them.
  */
 import type { LeaderInfo } from '../../../kv/index.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Call as Request, CallResult, GenServer, InitResult } from '../../../supervisors/index.ts';
 import { Violation } from '../invariants.ts';
@@ -50,7 +50,7 @@ function serverClassOf(system: System): ServerClass {
 }
 
 interface Observer {
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly key: number;
   last: LeaderInfo<number[]> | null;
 }
@@ -73,7 +73,7 @@ export class RoleCallers {
   }
 
   /** Starts what every node runs until `self` exits: observers, a cron job, and a standby for a singleton. */
-  async reside(self: Self, life: Life): Promise<void> {
+  async startBackground(self: Self, life: Incarnation): Promise<void> {
     const { Paxtor, Supervisor, cron } = this.#system;
     startListeners.set(life.env, (server, resource) => this.#onServerStarted(server, resource, life));
     for (let key = 0; key < this.#context.locks.keys; key++) self.spawnLink((own) => this.#observe(own, life, key));
@@ -151,14 +151,14 @@ export class RoleCallers {
     this.#onceResults.set(key, first);
   }
 
-  #onServerStarted(self: Self, resource: string, life: Life): void {
+  #onServerStarted(self: Self, resource: string, life: Incarnation): void {
     const hold = this.#system.Paxtor.hold() ?? null;
     if (hold === null && resource.includes('singleton')) this.#fail(`${resource} starts without a hold`);
     const name = `server ${++this.counts.servers}`;
     this.#context.checks.onHeld({ name, resource, life, hold, isActive: () => !self.signal.aborted });
   }
 
-  async #observe(self: Self, life: Life, key: number): Promise<void> {
+  async #observe(self: Self, life: Incarnation, key: number): Promise<void> {
     const observer: Observer = { life, key, last: null };
     this.#observers.add(observer);
     self.signal.addEventListener('abort', () => this.#observers.delete(observer));
@@ -183,7 +183,7 @@ export class RoleCallers {
     this.#leaders.set(`${key} ${token}`, id);
   }
 
-  async #runTick(life: Life, tick: string, signal: AbortSignal): Promise<void> {
+  async #runTick(life: Incarnation, tick: string, signal: AbortSignal): Promise<void> {
     const name = `tick ${tick}`;
     if (this.#ticks.has(name)) this.#fail(`${name} runs twice`);
     this.#ticks.add(name);

@@ -8,14 +8,14 @@ import { isLower } from '../../../kv/paxos/ballot.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import { Violation, violationOf } from '../invariants.ts';
 import type { ScenarioOptions, ScenarioReport } from '../scenario.ts';
-import { ActorWork } from './actor-work.ts';
+import { ActorWorkload } from './actor-work.ts';
 import { Checks, type Reset } from './checks.ts';
 import { Faults } from './faults.ts';
 import { Forger } from './forger.ts';
 import { HardStates } from './hard-states.ts';
 import { Ledger } from './ledger.ts';
-import { LockWork, type Await } from './lock-work.ts';
-import { Onlookers } from './onlookers.ts';
+import { LockWorkload, type Await } from './lock-work.ts';
+import { ListWatchWorkload } from './onlookers.ts';
 import { Operators } from './operators.ts';
 import { describeParameters, type Spec } from './parameters.ts';
 import { drawPlan, type Plan } from './plan.ts';
@@ -39,9 +39,9 @@ class Run {
   readonly operators: Operators;
   readonly faults: Faults;
   readonly forger: Forger;
-  readonly locks: LockWork | null;
-  readonly actors: ActorWork | null;
-  readonly onlookers: Onlookers | null;
+  readonly locks: LockWorkload | null;
+  readonly actors: ActorWorkload | null;
+  readonly listsAndWatches: ListWatchWorkload | null;
   readonly #plan: Plan;
   #isStopping = false;
 
@@ -63,16 +63,16 @@ class Run {
     });
     this.forger = new Forger(world);
     const { locks, actors } = plan.parameters;
-    this.actors = actors && new ActorWork(world, actors);
+    this.actors = actors && new ActorWorkload(world, actors);
     this.locks =
       locks === null || actors !== null
         ? null
-        : new LockWork(
+        : new LockWorkload(
             world,
             locks,
             plan.faults.length === 0 && locks.backendFaults === 0 && plan.parameters.postgres === null,
           );
-    this.onlookers = plan.parameters.hasOnlookers ? new Onlookers(world) : null;
+    this.listsAndWatches = plan.parameters.hasListsAndWatches ? new ListWatchWorkload(world) : null;
     world.hooks = {
       onEnded: (site, life) => {
         if (plan.parameters.storage === 'memory') hardStates.loseTables(site);
@@ -80,7 +80,7 @@ class Run {
         this.workload.onLifeOver(site, life);
         this.locks?.onLifeOver(life);
         this.actors?.onLifeOver(life);
-        this.onlookers?.onLifeOver(life);
+        this.listsAndWatches?.onLifeOver(life);
       },
       onLost: (site, other) => this.workload.onLost(site, other),
     };
@@ -100,22 +100,22 @@ class Run {
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
     this.ledger.begin();
     if (parameters.isReckless || parameters.sizeVaries) this.#rescue();
-    this.onlookers?.begin(world.nowMs + parameters.busyMs);
+    this.listsAndWatches?.begin(world.nowMs + parameters.busyMs);
     await world.run(world.nowMs + parameters.busyMs, () => this.#check());
-    if (staysAvailable) await this.#serves();
+    if (staysAvailable) await this.#checkAvailable();
     this.faults.heal();
     this.ledger.heal();
     world.backend.isHealed = true;
-    await this.#answers();
+    await this.#waitForResults();
     await this.#settle('healing');
     workload.endOwners();
     workload.readEverything();
     this.ledger.readEverything();
-    this.onlookers?.readEverything();
-    await this.#answers();
+    this.listsAndWatches?.readEverything();
+    await this.#waitForResults();
     await this.#until(
-      () => this.#leftBehind().length === 0,
-      () => `keys that were not erased and purged: ${this.#leftBehind().join(', ')}`,
+      () => this.#findUnpurged().length === 0,
+      () => `keys that were not erased and purged: ${this.#findUnpurged().join(', ')}`,
     );
     workload.finish();
     const until: Await = (describeMissing, timeoutMs) =>
@@ -126,7 +126,7 @@ class Run {
       );
     await this.locks?.finish(until);
     await this.actors?.finish(until);
-    await this.onlookers?.finish();
+    await this.listsAndWatches?.finish();
     await this.#stop();
   }
 
@@ -148,17 +148,17 @@ class Run {
   }
 
   /** Checks that the nodes that are still running answer every read. */
-  async #serves(): Promise<void> {
+  async #checkAvailable(): Promise<void> {
     const { world, workload } = this;
     await this.#until(
       () => !world.sites.some((site) => site.life !== null && site.isStopping),
       () => 'a node did not stop',
     );
-    await this.#answers();
+    await this.#waitForResults();
     const failures = (): number => workload.counts.noQuorum + workload.counts.unknown;
     const before = failures();
     workload.readEverything();
-    await this.#answers();
+    await this.#waitForResults();
     if (failures() > before)
       throw new Violation(`the store stopped serving after one machine was lost:\n${this.checks.describeUnsettled()}`);
   }
@@ -170,10 +170,10 @@ class Run {
     );
   }
 
-  #answers(): Promise<void> {
+  #waitForResults(): Promise<void> {
     return this.#until(
       () =>
-        [this.workload, this.ledger, this.operators, this.locks, this.actors, this.onlookers].every(
+        [this.workload, this.ledger, this.operators, this.locks, this.actors, this.listsAndWatches].every(
           (part) => !part?.openCount,
         ),
       () =>
@@ -202,7 +202,7 @@ class Run {
   /**
    * Lists the keys that still have an entry although their lifetime has ended, they were erased, or they never existed.
    */
-  #leftBehind(): readonly string[] {
+  #findUnpurged(): readonly string[] {
     const ended = this.workload.ended();
     const newest = new Map<Key, { readonly entry: Entry; readonly name: string }>();
     for (const site of this.world.sites) {
@@ -258,7 +258,7 @@ export async function runCluster(
   } catch (error) {
     violation = violationOf(error);
   }
-  const { world, workload, ledger, faults, forger, checks, operators, locks, actors, onlookers } = run;
+  const { world, workload, ledger, faults, forger, checks, operators, locks, actors, listsAndWatches } = run;
   world.end();
   const { events, digest } = world.journal;
   const counts = {
@@ -268,7 +268,7 @@ export async function runCluster(
     ...forger.counts,
     ...checks.counts,
     ...operators.counts,
-    ...onlookers?.counts,
+    ...listsAndWatches?.counts,
     ...locks?.counts,
     ...actors?.counts,
   };

@@ -1,7 +1,7 @@
 /** The scenarios of the cluster simulation. */
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
-import { IN_SMALL } from './in-small.ts';
+import { SMALL_LIMITS } from './in-small.ts';
 import { drawSleep, drawTakeover, VOTERS } from './lock-plots.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
@@ -16,7 +16,7 @@ export function loadFor(off: string | undefined, isSmall = false): Promise<Syste
   const name = `${off ?? ''} ${isSmall}`;
   let system = loaded.get(name);
   if (system === undefined)
-    loaded.set(name, (system = loadSystem([...replacementsOf(off), ...(isSmall ? IN_SMALL : [])])));
+    loaded.set(name, (system = loadSystem([...replacementsOf(off), ...(isSmall ? SMALL_LIMITS : [])])));
   return system;
 }
 
@@ -245,7 +245,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('onlookers', 'nodes list and watch keys while they are partitioned, restart and are replaced', {
     isLong: true,
-    hasOnlookers: true,
+    hasListsAndWatches: true,
     sizes: [3, 3, 3, 5],
     surplus: [0, 1],
     operations: [0, 0],

@@ -81,29 +81,30 @@ const PARTS = ['runtime', 'supervisors', 'kv'] as const;
 const COMPILED = fileURLToPath(new URL('../../../', import.meta.url));
 const CONTEXT = 'runtime/process/context.js';
 
-const isRun = (path: string): boolean => !/\.(?:map|d\.ts)$/.test(path);
+const isRuntimeFile = (path: string): boolean => !/\.(?:map|d\.ts)$/.test(path);
 
 export async function loadSystem(replacements: readonly ModuleReplacement[] = []): Promise<System> {
   if (replacements.length === 0) return importFrom(COMPILED);
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-system-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-system-'));
   try {
-    for (const part of PARTS) cpSync(join(COMPILED, part), join(folder, part), { recursive: true, filter: isRun });
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
-    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    for (const part of PARTS)
+      cpSync(join(COMPILED, part), join(directory, part), { recursive: true, filter: isRuntimeFile });
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'));
+    writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
     // Loading several copies is intended here, so the warning about them is disabled.
-    writeFileSync(join(folder, 'runtime', 'copies.js'), "export const describeCopies = () => '';");
+    writeFileSync(join(directory, 'runtime', 'copies.js'), "export const describeCopies = () => '';");
     // All copies share one AsyncLocalStorage, because on Node.js 20 each one that was ever used slows down every
     // promise.
-    writeFileSync(join(folder, CONTEXT), `export * from ${JSON.stringify(pathToFileURL(join(COMPILED, CONTEXT)))};`);
-    for (const { module, from, to } of replacements) replaceOnce(join(folder, `${module}.js`), from, to);
-    return await importFrom(folder);
+    writeFileSync(join(directory, CONTEXT), `export * from ${JSON.stringify(pathToFileURL(join(COMPILED, CONTEXT)))};`);
+    for (const { module, from, to } of replacements) replaceOnce(join(directory, `${module}.js`), from, to);
+    return await importFrom(directory);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
-async function importFrom(folder: string): Promise<System> {
+async function importFrom(directory: string): Promise<System> {
   const system: Record<string, unknown> = {};
-  for (const name of MODULES) Object.assign(system, await import(pathToFileURL(join(folder, `${name}.js`)).href));
+  for (const name of MODULES) Object.assign(system, await import(pathToFileURL(join(directory, `${name}.js`)).href));
   return system as unknown as System;
 }

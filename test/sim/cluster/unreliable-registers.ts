@@ -11,7 +11,7 @@ import type {
   Versioned,
 } from '../../../kv/backends/registers.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { World } from './world.ts';
@@ -19,23 +19,23 @@ import type { World } from './world.ts';
 /** The state that the registers of all nodes in a run share. */
 export class BackendState {
   isHealed = false;
-  readonly leases: Map<string, { readonly owner: Life; isExpired: boolean }> = new Map();
+  readonly leases: Map<string, { readonly owner: Incarnation; isExpired: boolean }> = new Map();
   /** When each node's last write of a lease took effect, at the latest. */
-  readonly renewedMs: WeakMap<Life, number> = new WeakMap();
+  readonly renewedMs: WeakMap<Incarnation, number> = new WeakMap();
   /** Called with the node whose newest lease has just been deleted. */
-  onExpired: (owner: Life) => void = () => undefined;
+  onExpired: (owner: Incarnation) => void = () => undefined;
 }
 
 export class UnreliableRegisters implements Registers {
   readonly #inner: Registers;
   readonly #world: World;
-  readonly #life: Life;
+  readonly #life: Incarnation;
   readonly #locks: LockParameters;
   /** Changes that were reported as `unknown`. They take effect after the next change, unless that change writes. */
   readonly #pending = new Map<string, RegisterChange>();
   #stalledUntilMs = 0;
 
-  constructor(inner: Registers, world: World, life: Life, locks: LockParameters) {
+  constructor(inner: Registers, world: World, life: Incarnation, locks: LockParameters) {
     this.#inner = inner;
     this.#world = world;
     this.#life = life;
@@ -44,14 +44,14 @@ export class UnreliableRegisters implements Registers {
 
   async read(key: string, options?: BackendOptions): Promise<Versioned | null> {
     await this.#delay();
-    if (this.#strikes(0.3)) throw this.#error('not-applied');
+    if (this.#shouldInject(0.3)) throw this.#error('not-applied');
     return this.#inner.read(key, options).finally(() => this.#delay());
   }
 
   async change(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
     await this.#delay();
-    if (this.#strikes(0.3)) throw this.#error('not-applied');
-    if (this.#strikes(1)) {
+    if (this.#shouldInject(0.3)) throw this.#error('not-applied');
+    if (this.#shouldInject(1)) {
       this.#pending.set(key, change);
       throw this.#error('unknown');
     }
@@ -60,7 +60,7 @@ export class UnreliableRegisters implements Registers {
     const result = await this.#apply(key, change, options);
     if (pending !== undefined && !result.isWritten) await this.#apply(key, pending).catch(() => null);
     await this.#delay();
-    if (this.#strikes(0.5)) throw this.#error('unknown');
+    if (this.#shouldInject(0.5)) throw this.#error('unknown');
     return result;
   }
 
@@ -73,9 +73,9 @@ export class UnreliableRegisters implements Registers {
     let isSubscribed = true;
     const unsubscribe = this.#inner.onChange(prefix, (hint) => {
       if (!backend.isHealed && random.chance(this.#locks.lostHints)) return;
-      const told =
-        hint !== null && this.#strikes(1) ? { key: hint.key, version: hint.version, value: undefined } : hint;
-      void this.#delay().then(() => isSubscribed && listener(told));
+      const delivered =
+        hint !== null && this.#shouldInject(1) ? { key: hint.key, version: hint.version, value: undefined } : hint;
+      void this.#delay().then(() => isSubscribed && listener(delivered));
     });
     return () => {
       isSubscribed = false;
@@ -106,13 +106,13 @@ export class UnreliableRegisters implements Registers {
     const { random, nowMs } = this.#world;
     const { backendDelays, leasesMs } = this.#locks;
     const drawMs = (): number => random.between(0, random.pick([0.1, 0.5, 1.5]) * random.pick(leasesMs));
-    const delayMs = this.#strikes(1, backendDelays) ? drawMs() : this.#stalledUntilMs - nowMs;
+    const delayMs = this.#shouldInject(1, backendDelays) ? drawMs() : this.#stalledUntilMs - nowMs;
     if (delayMs <= 0) return;
     await new Promise<void>((resolve) => this.#life.env.setTimer(delayMs, resolve, true));
-    if (this.#strikes(1, backendDelays)) this.#stalledUntilMs = this.#world.nowMs + 2 * drawMs();
+    if (this.#shouldInject(1, backendDelays)) this.#stalledUntilMs = this.#world.nowMs + 2 * drawMs();
   }
 
-  #strikes(weight: number, share = this.#locks.backendFaults): boolean {
+  #shouldInject(weight: number, share = this.#locks.backendFaults): boolean {
     return !this.#world.backend.isHealed && this.#world.random.chance(weight * share);
   }
 

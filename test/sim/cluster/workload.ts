@@ -6,7 +6,7 @@ import { Violation } from '../invariants.ts';
 import { History } from '../history.ts';
 import type { HistoryOperation } from '../linearizable.ts';
 import type { PlannedOperation } from './plan.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { Pid, Quorate } from './system.ts';
 import type { Site, World } from './world.ts';
 
@@ -15,11 +15,11 @@ interface Binding {
   readonly id: number;
   readonly key: string;
   readonly place: number;
-  readonly life: Life;
+  readonly life: Incarnation;
   /** Whether the owning process has exited, or its node has ended. */
   hasEnded: boolean;
-  readonly isToNode: boolean;
-  readonly isToPid: boolean;
+  readonly isBoundToNode: boolean;
+  readonly isBoundToPid: boolean;
   readonly until: number | null;
   readonly observers: Set<number>;
   isErasable: boolean;
@@ -28,7 +28,7 @@ interface Binding {
 interface Called {
   readonly operation: HistoryOperation;
   readonly key: string;
-  readonly life: Life;
+  readonly life: Incarnation;
   readonly history: History;
 }
 
@@ -44,7 +44,7 @@ export class Workload {
   #keyPrefix = 'k';
   readonly #open: Set<Called> = new Set();
   readonly #bindings: Binding[] = [];
-  readonly #owners: { readonly pid: Pid; readonly life: Life; readonly quorate: Quorate }[] = [];
+  readonly #owners: { readonly pid: Pid; readonly life: Incarnation; readonly quorate: Quorate }[] = [];
   #planned = 0;
   #ids = 1_000_000;
 
@@ -76,7 +76,14 @@ export class Workload {
     for (const site of this.#world.sites) {
       for (let key = 0; key < this.#world.parameters.keys; key++) {
         const read = { place: site.place, kind: 'get', key, id: (this.#ids += 1), bind: [] } as const;
-        const rest = { atMs: 0, otherKey: 0, ownerEndsMs: null, untilMs: 0, timeoutMs: 10_000, isPatient: false };
+        const rest = {
+          atMs: 0,
+          otherKey: 0,
+          ownerEndsMs: null,
+          untilMs: 0,
+          timeoutMs: 10_000,
+          retriesWithoutQuorum: false,
+        };
         this.#call({ ...read, ...rest });
       }
     }
@@ -88,7 +95,7 @@ export class Workload {
       if (owner.life.isOver) continue;
       owner.quorate.node.spawn((self) => self.exit(owner.pid, this.#world.system.Exit.kill));
     }
-    for (const binding of this.#bindings) if (binding.isToPid) this.#onOwnerEnded(binding);
+    for (const binding of this.#bindings) if (binding.isBoundToPid) this.#onOwnerEnded(binding);
   }
 
   /** Returns the ids of the values that must be erased, because their lifetime has ended permanently. */
@@ -100,15 +107,15 @@ export class Workload {
   }
 
   /** Handles the crash or stop of a node. Its calls never get a result, and the lifetimes that are bound to it end. */
-  onLifeOver(site: Site, life: Life): void {
+  onLifeOver(site: Site, life: Incarnation): void {
     for (const called of [...this.#open]) {
       if (called.life !== life) continue;
       this.#open.delete(called);
       this.counts.lost += 1;
     }
     for (const binding of this.#bindings) {
-      if (binding.life === life && binding.isToPid) this.#onOwnerEnded(binding);
-      else if (binding.isToNode && binding.place === site.place) this.#allObserve(binding);
+      if (binding.life === life && binding.isBoundToPid) this.#onOwnerEnded(binding);
+      else if (binding.isBoundToNode && binding.place === site.place) this.#allObserve(binding);
     }
   }
 
@@ -116,7 +123,8 @@ export class Workload {
   onLost(site: Site, other: string): void {
     const place = this.#world.sites.findIndex(({ name }) => name === other);
     for (const binding of this.#bindings) {
-      if (binding.place === place && (binding.isToNode || binding.isToPid)) this.#observe(binding, site.place);
+      if (binding.place === place && (binding.isBoundToNode || binding.isBoundToPid))
+        this.#observe(binding, site.place);
     }
   }
 
@@ -158,7 +166,7 @@ export class Workload {
     this.#open.add(called);
     this.#world.note(site.place, `${kind} ${id}`, key);
     const { timeoutMs } = planned;
-    const options = { timeoutMs, ...(planned.isPatient ? { noQuorum: 'retry' as const } : {}) };
+    const options = { timeoutMs, ...(planned.retriesWithoutQuorum ? { noQuorum: 'retry' as const } : {}) };
     const { PaxosKV, CASPaxos } = this.#world.system;
     const run = (ask: () => Promise<Answer>): void => void quorate.node.spawn(() => this.#settle(called, ask()));
     const change = (fn: (value: number[] | null) => number[] | null, given: object): void =>
@@ -234,7 +242,7 @@ export class Workload {
     }
   }
 
-  #bind(planned: PlannedOperation, site: Site, life: Life, quorate: Quorate, key: string): object {
+  #bind(planned: PlannedOperation, site: Site, life: Incarnation, quorate: Quorate, key: string): object {
     if (planned.bind.length === 0) return {};
     const is = (kind: string): boolean => planned.bind.some((bound) => bound === kind);
     const until = life.env.systemTime() + planned.untilMs;
@@ -244,8 +252,8 @@ export class Workload {
       place: site.place,
       life,
       hasEnded: false,
-      isToNode: is('node'),
-      isToPid: is('pid'),
+      isBoundToNode: is('node'),
+      isBoundToPid: is('pid'),
       until: is('until') ? until : null,
       observers: new Set(),
       isErasable: false,
@@ -262,7 +270,7 @@ export class Workload {
     };
   }
 
-  #spawnOwner(planned: PlannedOperation, life: Life, quorate: Quorate, binding: Binding): Pid {
+  #spawnOwner(planned: PlannedOperation, life: Incarnation, quorate: Quorate, binding: Binding): Pid {
     const pid = quorate.node.spawn(async (self) => void (await self.receive()));
     this.#owners.push({ pid, life, quorate });
     if (planned.ownerEndsMs === null) return pid;
@@ -298,13 +306,13 @@ export class Workload {
   #awaitUntil(binding: Binding, site: Site): void {
     const { until } = binding;
     if (until === null || binding.observers.has(site.place)) return;
-    const look = (): void => {
+    const poll = (): void => {
       if (binding.observers.has(site.place)) return;
       const leftMs = until - this.#world.systemTimeOf(site) - 1;
       if (leftMs <= 0) this.#observe(binding, site.place);
-      else this.#world.clockwork.after(Math.max(0.2, leftMs * 0.98), look);
+      else this.#world.clockwork.after(Math.max(0.2, leftMs * 0.98), poll);
     };
-    look();
+    poll();
   }
 
   #sitesPast(until: number): readonly Site[] {

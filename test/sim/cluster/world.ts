@@ -6,7 +6,7 @@ import type { Registers } from '../../../kv/backends/registers.ts';
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
-import type { Life, Machine } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation, Machine } from '../../../kv/tools/testing/life.ts';
 import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { SimulatedPostgres } from '../postgres/database.ts';
 import type { LockParameters } from './lock-plan.ts';
@@ -45,7 +45,7 @@ export class World extends SimulatedWorld {
     const bootstrap = this.wiped.has(site) ? 'join' : 'new';
     const options = { clusterSize, netTicktimeMs, storage, replaceAfterMs, bootstrap } as const;
     if (locks === null) return { ...options, locks: false };
-    const life = site.life as Life;
+    const life = site.life as Incarnation;
     // small-limits.ts makes the library call this function.
     const wrapRegisters = (inner: Registers): Registers => new UnreliableRegisters(inner, this, life, locks);
     if (locks.backendFaults > 0) Object.assign(life.env, { wrapRegisters });

@@ -31,6 +31,6 @@ export type ShellRule =
   /** Losses and steps happen only while enough members remain. This is not a safety rule. */
   | 'careful';
 
-export function one(module: string, from: string, to: string): readonly Replacement[] {
+export function patch(module: string, from: string, to: string): readonly Replacement[] {
   return [{ module, from, to }];
 }

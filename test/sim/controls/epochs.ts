@@ -1,16 +1,16 @@
 /** Negative controls for the rules about epochs, state transfer, configurations and restarts. */
-import { one } from './control.ts';
+import { patch } from './control.ts';
 import type { Control } from './control.ts';
 
 /** An expression for the acceptor's index in the configuration of the request's epoch, or -1 if it is unknown. */
-const PLACE_THEN =
-  '(m.epoch === acceptor.epoch ? acceptor.place : (acceptor.config?.prev?.members.findIndex((x) => x.name === acceptor.me.name) ?? -1))';
+const INDEX_IN_REQUEST_EPOCH =
+  '(m.epoch === acceptor.epoch ? acceptor.memberIndex : (acceptor.config?.prev?.members.findIndex((x) => x.name === acceptor.me.name) ?? -1))';
 
 export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'inherited-unpromised',
     rule: 'an Accept promises its next ballot even if the member has inherited its cell',
-    replacements: one('acceptor', 'entry.promised = maxBallot(entry.promised, promised);', ''),
+    replacements: patch('acceptor', 'entry.promised = maxBallot(entry.promised, promised);', ''),
   },
   {
     name: 'no-epoch-check',
@@ -25,17 +25,17 @@ export const EPOCH_CONTROLS: readonly Control[] = [
       {
         module: 'acceptor',
         from: "kind: 'accepted', from, epoch,",
-        to: `kind: 'accepted', from: ${PLACE_THEN}, epoch: m.epoch,`,
+        to: `kind: 'accepted', from: ${INDEX_IN_REQUEST_EPOCH}, epoch: m.epoch,`,
       },
       {
         module: 'acceptor',
         from: "{ kind: 'taken', from, epoch,",
-        to: `{ kind: 'taken', from: ${PLACE_THEN}, epoch: m.epoch,`,
+        to: `{ kind: 'taken', from: ${INDEX_IN_REQUEST_EPOCH}, epoch: m.epoch,`,
       },
       {
         module: 'acceptor',
         from: "kind: 'promise',\n            from,\n            epoch,",
-        to: `kind: 'promise',\n            from: ${PLACE_THEN},\n            epoch: m.epoch,`,
+        to: `kind: 'promise',\n            from: ${INDEX_IN_REQUEST_EPOCH},\n            epoch: m.epoch,`,
       },
     ],
   },
@@ -54,55 +54,59 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     name: 'floor-by-round',
     rule: 'a retry compares its offer with the whole low-water mark, because a reset raises only the epoch',
     seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
-    replacements: one(
+    replacements: patch(
       'decide',
-      'isLower(oldest.ballot, reply.floorBefore)',
-      'oldest.ballot.round < reply.floorBefore.round',
+      'isLower(oldest.ballot, reply.lowWaterBefore)',
+      'oldest.ballot.round < reply.lowWaterBefore.round',
     ),
   },
   {
     name: 'round-below-acceptance',
     rule: 'a Prepare of a later epoch needs a higher round than the acceptance',
-    replacements: one('acceptor', 'acceptedAt.round + (fast && m.fast !== null ? 0 : 1)', '0'),
+    replacements: patch('acceptor', 'acceptedAt.round + (fast && m.fast !== null ? 0 : 1)', '0'),
   },
   {
     name: 'round-below-floor',
     rule: 'a Prepare of a later epoch for an unknown key needs the round of the low-water mark',
-    replacements: one('acceptor', 'm.ballot.round < acceptor.floor.round', 'isLower(m.ballot, acceptor.floor)'),
+    replacements: patch('acceptor', 'm.ballot.round < acceptor.lowWater.round', 'isLower(m.ballot, acceptor.lowWater)'),
   },
   {
     name: 'round-below-floor-before',
     rule: 'a Prepare of a later epoch needs the round of the low-water mark that the entry was created with',
-    replacements: one('acceptor', 'Math.max(floorBefore.round,', 'Math.max(0,'),
+    replacements: patch('acceptor', 'Math.max(lowWaterBefore.round,', 'Math.max(0,'),
   },
   {
     name: 'floor-round-decreases',
     rule: 'a low-water mark keeps its round when it moves to a later epoch',
-    replacements: one('ballot', 'higher.round >= lower.round', 'true'),
+    replacements: patch('ballot', 'higher.round >= lower.round', 'true'),
   },
   {
     name: 'joiner-votes-blank',
     rule: 'a new member votes only after its state transfer',
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('transfer', 'acceptor.place >= 0 && mayVote(config, progress)', 'acceptor.place >= 0'),
+    replacements: patch(
+      'transfer',
+      'acceptor.memberIndex >= 0 && mayVote(config, progress)',
+      'acceptor.memberIndex >= 0',
+    ),
   },
   {
     name: 'too-few-sources',
     rule: 'a state transfer has r sources',
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('transfer', 'slice(0, transferQuorum(one))', 'slice(0, Math.max(1, transferQuorum(one) - 1))'),
+    replacements: patch('transfer', 'slice(0, transferQuorum(one))', 'slice(0, Math.max(1, transferQuorum(one) - 1))'),
   },
   {
     name: 'too-few-previous-sources',
     rule: 'sources of the previous configuration are counted by the r of that configuration',
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('transfer', 'slice(0, transferQuorum(one))', 'slice(0, transferQuorum(config))'),
+    replacements: patch('transfer', 'slice(0, transferQuorum(one))', 'slice(0, transferQuorum(config))'),
   },
   {
     name: 'incomplete-source',
     rule: 'only complete members are sources',
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('transfer', 'isComplete(one, candidate)', 'hasMember(one, candidate.id)'),
+    replacements: patch('transfer', 'isComplete(one, candidate)', 'hasMember(one, candidate.id)'),
   },
   {
     name: 'serves-unsealed',
@@ -115,47 +119,47 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     name: 'no-resync',
     rule: 'a step that lowers r requires a state transfer of every member',
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('config', 'transferQuorum(next) < transferQuorum(prev)', 'false'),
+    replacements: patch('config', 'transferQuorum(next) < transferQuorum(prev)', 'false'),
   },
   {
     name: 'votes-two-steps-behind',
     rule: 'a member that is still incomplete at the next step stops voting',
-    replacements: one('transfer', 'isComplete(config.prev, member)', 'member.syncedEpoch > 0'),
+    replacements: patch('transfer', 'isComplete(config.prev, member)', 'member.syncedEpoch > 0'),
   },
   {
     name: 'fast-during-transfer',
     rule: 'a member accepts no fast value during its state transfer',
     replacements: [
-      ...one('acceptor', 'acceptor.isComplete ? m.fast : null', 'm.fast'),
-      ...one('acceptor', ' && acceptor.isComplete', ''),
+      ...patch('acceptor', 'acceptor.isComplete ? m.fast : null', 'm.fast'),
+      ...patch('acceptor', ' && acceptor.isComplete', ''),
     ],
   },
   {
     name: 'purges-during-transfer',
     rule: 'a member purges no key during its state transfer',
     seeds: { scenario: 'transfers', most: 300 },
-    replacements: one('acceptor', 'if (!acceptor.isComplete)', 'if (false)'),
+    replacements: patch('acceptor', 'if (!acceptor.isComplete)', 'if (false)'),
   },
   {
     name: 'inherited-over-promise',
     rule: 'an Accept below the promise is refused even if its cell was inherited',
-    replacements: one('acceptor', '|| !isLower(ballot, entry.promised)', '|| true'),
+    replacements: patch('acceptor', '|| !isLower(ballot, entry.promised)', '|| true'),
   },
   {
     name: 'merge-overwrites',
     rule: "a state transfer keeps the member's own acceptance if it is newer",
     seeds: { scenario: 'transfers', most: 100 },
-    replacements: one('transfer', '!isNewest(own, chosen)', 'true'),
+    replacements: patch('transfer', '!isNewest(own, chosen)', 'true'),
   },
   {
     name: 'floor-not-transferred',
     rule: 'a state transfer passes on the highest low-water mark of its sources',
-    replacements: one('transfer', 'maxFloor(acceptor.floor, state.floor)', 'acceptor.floor'),
+    replacements: patch('transfer', 'maxLowWater(acceptor.lowWater, state.lowWater)', 'acceptor.lowWater'),
   },
   {
     name: 'unlisted-keys-skipped',
     rule: 'a state transfer passes the low-water mark on to local keys that all sources have purged',
-    replacements: one('transfer', 'of ownKeys)', 'of [])'),
+    replacements: patch('transfer', 'of ownKeys)', 'of [])'),
   },
   {
     name: 'pre-copy-stale',
@@ -174,7 +178,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'inherited-counts',
     rule: 'reads count only acceptances of the current epoch',
-    replacements: one(
+    replacements: patch(
       'quorum',
       'if (reply.acceptedEpoch === config.epoch && chosen.acceptedAt.epoch === config.epoch)',
       'if (true)',
@@ -197,7 +201,7 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     name: 'restart-forgets-retries',
     rule: 'an operation that began before all state was lost ends as unknown when it is retried',
     seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
-    replacements: one('transfer', 'floorAfterLoss(config.resetEpoch)', 'ZERO'),
+    replacements: patch('transfer', 'lowWaterAfterLoss(config.resetEpoch)', 'ZERO'),
   },
   {
     name: 'restart-by-quorum',

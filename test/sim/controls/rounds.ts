@@ -1,5 +1,5 @@
 /** Negative controls for the rules within one configuration: rounds, reads, retries, erasing and purging. */
-import { one } from './control.ts';
+import { patch } from './control.ts';
 import type { Control } from './control.ts';
 
 export const ROUND_CONTROLS: readonly Control[] = [
@@ -7,7 +7,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'fast-by-quorum',
     rule: 'a fast value needs all members',
     seeds: { scenario: 'one-configuration', most: 100 },
-    replacements: one(
+    replacements: patch(
       'attempt',
       'operation.okCount === config.members.length) {',
       'operation.okCount >= quorumSize(config.size)) {',
@@ -17,7 +17,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'unanimous-ignored',
     rule: 'a proposer adopts a fast value that all replies report',
     seeds: { scenario: 'one-configuration', most: 100 },
-    replacements: one('quorum', 'return unanimous ?', 'return false ?'),
+    replacements: patch('quorum', 'return unanimous ?', 'return false ?'),
   },
   {
     name: 'highest-dominates',
@@ -40,13 +40,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'no-promise-check',
     rule: 'an Accept below the promise is refused',
     seeds: { scenario: 'one-configuration', most: 100 },
-    replacements: one('acceptor', 'if (isLower(m.ballot, entry.promised))', 'if (false)'),
+    replacements: patch('acceptor', 'if (isLower(m.ballot, entry.promised))', 'if (false)'),
   },
   {
     name: 'erase-on-one',
     rule: 'an erase needs the observations of a quorum',
     seeds: { scenario: 'one-configuration', most: 100 },
-    replacements: one(
+    replacements: patch(
       'decide',
       'countObservations(operation.life, replies) < quorumSize(config.size)',
       'countObservations(operation.life, replies) < 1',
@@ -56,13 +56,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'read-without-write-back',
     rule: 'a read writes back a value that is not known to be chosen',
     seeds: { scenario: 'one-configuration', most: 300 },
-    replacements: one('read', 'return knownChosen(chosen, replies, config) ?', 'return true ?'),
+    replacements: patch('read', 'return knownChosen(chosen, replies, config) ?', 'return true ?'),
   },
   {
     name: 'fast-known-by-quorum',
     rule: 'a fast value is known to be chosen only when all members report it',
     seeds: { scenario: 'one-configuration', most: 300 },
-    replacements: one(
+    replacements: patch(
       'quorum',
       'count >= (chosen.fast ? config.members.length : quorumSize(config.size))',
       'count >= quorumSize(config.size)',
@@ -72,22 +72,22 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'retry-forgets-its-ballots',
     rule: 'a retry recognizes its own ballots in the history',
     seeds: { scenario: 'one-configuration', most: 100 },
-    replacements: one('decide', 'historyOf(cell).findIndex((h) => isMine(h, operation))', '-1'),
+    replacements: patch('decide', 'historyOf(cell).findIndex((h) => isOwnBallot(h, operation))', '-1'),
   },
   {
     name: 'retry-sees-newest-only',
     rule: 'a retry recognizes its own ballots even after later changes',
     seeds: { scenario: 'one-configuration', most: 300 },
-    replacements: one(
+    replacements: patch(
       'decide',
-      'historyOf(cell).findIndex((h) => isMine(h, operation))',
-      'historyOf(cell).slice(0, 1).findIndex((h) => isMine(h, operation))',
+      'historyOf(cell).findIndex((h) => isOwnBallot(h, operation))',
+      'historyOf(cell).slice(0, 1).findIndex((h) => isOwnBallot(h, operation))',
     ),
   },
   {
     name: 'retry-answers-unsealed',
     rule: 'a retry returns without writing only if none of its earlier offers can still be chosen',
-    replacements: one('decide', 'const clear = isClear(offers, chosen);', 'const clear = true;'),
+    replacements: patch('decide', 'const clear = areOffersSuperseded(offers, chosen);', 'const clear = true;'),
   },
   {
     name: 'no-floor',
@@ -96,7 +96,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       {
         module: 'acceptor',
-        from: 'if (isLower(m.ballot, acceptor.floor))\n            return nack(acceptor, m.ballot, acceptor.floor, effects);\n        entry =',
+        from: 'if (isLower(m.ballot, acceptor.lowWater))\n            return nack(acceptor, m.ballot, acceptor.lowWater, effects);\n        entry =',
         to: 'entry =',
       },
     ],
@@ -105,13 +105,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'floor-unknown-to-retries',
     rule: 'a retry ends as unknown if the key was purged after its offer',
     seeds: { scenario: 'one-configuration', most: 1500 },
-    replacements: one('decide', 'replies.some((reply) => isLower(oldest.ballot, reply.floorBefore))', 'false'),
+    replacements: patch('decide', 'replies.some((reply) => isLower(oldest.ballot, reply.lowWaterBefore))', 'false'),
   },
   {
     name: 'forget-after-quorum',
     rule: 'a key is purged only after all members have accepted the tombstone',
     seeds: { scenario: 'one-configuration', most: 1000 },
-    replacements: one(
+    replacements: patch(
       'attempt',
       'countBits(operation.accepted) === config.members.length',
       'countBits(operation.accepted) >= quorumSize(config.size)',
@@ -120,7 +120,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'fast-in-retries',
     rule: 'only the first attempt offers a fast value',
-    replacements: one('attempt', "if (isFirst && operation.kind === 'put'", "if (operation.kind === 'put'"),
+    replacements: patch('attempt', "if (isFirst && operation.kind === 'put'", "if (operation.kind === 'put'"),
   },
   {
     name: 'no-floor-fast',
@@ -129,7 +129,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       {
         module: 'acceptor',
-        from: 'if (m.ballot.round < acceptor.floor.round)',
+        from: 'if (m.ballot.round < acceptor.lowWater.round)',
         to: 'if (false)',
       },
     ],
@@ -137,7 +137,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'forgets-any-tombstone',
     rule: 'only the exact tombstone that all members have accepted is purged',
-    replacements: one(
+    replacements: patch(
       'acceptor',
       'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
       'if (!sameBallot(entry.promised, entry.acceptedAt))',
@@ -146,7 +146,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'forgets-over-promise',
     rule: 'a tombstone is purged only if the member has promised nothing newer',
-    replacements: one(
+    replacements: patch(
       'acceptor',
       'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
       'if (!sameBallot(entry.acceptedAt, m.ballot))',
@@ -231,7 +231,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     name: 'lifetimes-by-counter',
     rule: 'a lifetime is identified by a ballot, not by a counter per key',
     seeds: { scenario: 'lifetimes', most: 100 },
-    replacements: one(
+    replacements: patch(
       'change',
       'bindAt(draft.bind, b)',
       'bindAt(draft.bind, { epoch: 1, round: before === null ? 1 : historyOf(before).length + 1, proposer: 1 })',
@@ -240,13 +240,13 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'lifetimes-by-incarnation',
     rule: 'a lifetime is identified by the ballot that set it, not by the incarnation of the key',
-    replacements: one('change', 'bindAt(draft.bind, b)', 'bindAt(draft.bind, created)'),
+    replacements: patch('change', 'bindAt(draft.bind, b)', 'bindAt(draft.bind, created)'),
   },
   {
     name: 'fast-by-three-quarters',
     rule: 'a fast value needs all members, even in a cluster of four',
     seeds: { scenario: 'lifetimes', most: 100 },
-    replacements: one(
+    replacements: patch(
       'attempt',
       'operation.okCount === config.members.length) {',
       'operation.okCount >= Math.ceil((3 * config.size) / 4)) {',
@@ -255,11 +255,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'shared-round',
     rule: 'a Prepare needs a higher round than the acceptance, unless both are fast',
-    replacements: one('acceptor', '(fast && m.fast !== null ? 0 : 1)', '0'),
+    replacements: patch('acceptor', '(fast && m.fast !== null ? 0 : 1)', '0'),
   },
   {
     name: 'read-across-forgetting',
     rule: 'a read does not return a value that another member may have purged since',
-    replacements: one('read', 'if (mayBeForgotten(chosen, replies, config))', 'if (false)'),
+    replacements: patch('read', 'if (mayBePurged(chosen, replies, config))', 'if (false)'),
   },
 ];

@@ -6,13 +6,13 @@ import type { Stage } from './stage.ts';
 /** Starts a classic put whose Prepare reaches only `members` and whose Accept reaches only `accepting`. */
 function putClassic(stage: Stage, name: string, members: string, accepting: string, clock = 0): void {
   stage.proposer(name, clock);
-  stage.cut(name, 'ABCDE'.replaceAll(new RegExp(`[${members}]`, 'g'), ''));
+  stage.disconnect(name, 'ABCDE'.replaceAll(new RegExp(`[${members}]`, 'g'), ''));
   stage.put(name);
   stage.deliver(name, members, 'prepare');
   stage.deliver(name, accepting, 'accept');
 }
 
-function look(stage: Stage, name: string, members: string, clock = 200): void {
+function readFrom(stage: Stage, name: string, members: string, clock = 200): void {
   stage.proposer(name, clock);
   stage.read(name);
   stage.round(name, members);
@@ -117,12 +117,12 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.deliver('X', 'A', 'accept');
       stage.transfer('D', 'AB');
       stage.deliver('X', 'D', 'accept');
-      stage.cut('Z', 'A');
+      stage.disconnect('Z', 'A');
       stage.change('Z');
       stage.round('Z', 'BD');
       stage.change('X');
       stage.round('X', 'ABD');
-      look(stage, 'Y', 'BD');
+      readFrom(stage, 'Y', 'BD');
     },
   },
   {
@@ -141,7 +141,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.retry('W');
       stage.round('W', 'BD');
       stage.adopt('C');
-      look(stage, 'Z', 'CD');
+      readFrom(stage, 'Z', 'CD');
     },
   },
   {
@@ -154,13 +154,13 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.adopt('ABD');
       stage.transfer('D', 'BC');
       stage.proposer('Y');
-      stage.cut('Y', 'AC');
+      stage.disconnect('Y', 'AC');
       stage.put('Y');
       stage.round('Y', 'D');
       stage.round('Y', 'BD');
       stage.retry('Y');
       stage.round('Y', 'BD');
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -173,7 +173,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.transfer('C', 'CB');
       stage.decide({ kind: 'remove', id: 'B' });
       stage.adopt('C');
-      look(stage, 'Z', 'C');
+      readFrom(stage, 'Z', 'C');
     },
   },
   {
@@ -186,7 +186,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.transfer('C', 'CB');
       replace(stage, 'B', 'D');
       stage.transfer('D', 'C');
-      look(stage, 'Z', 'CD');
+      readFrom(stage, 'Z', 'CD');
     },
   },
   {
@@ -197,7 +197,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       putClassic(stage, 'X', 'ABC', 'ABC');
       for (const id of 'AB') stage.decide({ kind: 'remove', id });
       stage.adopt('CDE');
-      look(stage, 'Z', 'DE');
+      readFrom(stage, 'Z', 'DE');
     },
   },
   {
@@ -209,7 +209,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       replace(stage, 'A', 'D');
       replace(stage, 'B', 'E');
       stage.transfer('E', 'CDB');
-      look(stage, 'Z', 'CE');
+      readFrom(stage, 'Z', 'CE');
     },
   },
   {
@@ -224,7 +224,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.put('Y');
       stage.round('Y', 'AB');
       stage.transfer('A', 'AC');
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -233,15 +233,15 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X');
-      stage.cut('X', 'C');
+      stage.disconnect('X', 'C');
       stage.put('X', true);
       stage.round('X', 'AB');
       stage.decide({ kind: 'remove', id: 'C' });
       stage.copy('A', 'AB');
       purge(stage, 'Y', 'AB', 8);
-      look(stage, 'U', 'AB', 20);
+      readFrom(stage, 'U', 'AB', 20);
       stage.merge('A');
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -270,7 +270,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.change('Y');
       stage.round('Y', 'AB');
       for (const member of 'AB') stage.merge(member);
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -281,14 +281,14 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.proposer('X');
       stage.put('X', true);
       stage.deliverSilently('X', 'A', 'prepare');
-      look(stage, 'V', 'A', 4);
+      readFrom(stage, 'V', 'A', 4);
       purge(stage, 'Y', 'A', 8);
-      look(stage, 'U', 'A', 20);
+      readFrom(stage, 'U', 'A', 20);
       replace(stage, 'A', 'B');
       stage.transfer('B', 'A');
-      stage.learns('X');
+      stage.learnConfig('X');
       stage.round('X', 'B');
-      look(stage, 'Z', 'B');
+      readFrom(stage, 'Z', 'B');
     },
   },
   {
@@ -300,10 +300,10 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.proposer('X');
       stage.put('X', true);
       stage.deliverSilently('X', 'ABC', 'prepare');
-      look(stage, 'V', 'ABC', 4);
+      readFrom(stage, 'V', 'ABC', 4);
       purge(stage, 'W', 'BC', 8);
       stage.proposer('Y', 20);
-      stage.cut('Y', 'A');
+      stage.disconnect('Y', 'A');
       stage.put('Y', true);
       stage.round('Y', 'BC');
       purge(stage, 'U', 'BC', 30);
@@ -311,13 +311,13 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.transfer('A', 'BC');
       stage.decide({ kind: 'remove', id: 'B' });
       stage.adopt('A');
-      look(stage, 'T', 'A', 40);
-      stage.learns('X');
+      readFrom(stage, 'T', 'A', 40);
+      stage.learnConfig('X');
       for (let i = 0; i < 2; i++) {
         stage.round('X', 'A');
         stage.retry('X');
       }
-      look(stage, 'Z', 'A');
+      readFrom(stage, 'Z', 'A');
     },
   },
   {
@@ -344,7 +344,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.transfer('D', 'BC');
       stage.deliver('X', 'AC', 'accept');
       stage.adopt('BC');
-      look(stage, 'Z', 'BD');
+      readFrom(stage, 'Z', 'BD');
     },
   },
   {
@@ -355,7 +355,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       putClassic(stage, 'X', 'AB', 'AB');
       replace(stage, 'A', 'D');
       stage.adopt('BCD');
-      look(stage, 'Z', 'CD');
+      readFrom(stage, 'Z', 'CD');
       stage.transfer('D', 'BC');
     },
   },
@@ -368,7 +368,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       replace(stage, 'A', 'D');
       stage.adopt('BCD');
       stage.transfer('D', 'CB');
-      look(stage, 'Z', 'CD');
+      readFrom(stage, 'Z', 'CD');
     },
   },
   {
@@ -381,7 +381,7 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       stage.adopt('ABCD');
       stage.transfer('D', 'BC');
       stage.deliver('X', 'AB', 'accept');
-      look(stage, 'Z', 'CD');
+      readFrom(stage, 'Z', 'CD');
     },
   },
 ];

@@ -9,7 +9,7 @@ import type { Stage } from './stage.ts';
  * W puts a value, which all members accept in a fast round. Its owner exits, and all members accept the tombstone at
  * ballot (1, 2, W). The Forget request is sent but not delivered.
  */
-function liveAndDie(stage: Stage, members: string): void {
+function putAndErase(stage: Stage, members: string): void {
   stage.proposer('W');
   stage.put('W', true);
   stage.deliver('W', members, 'prepare');
@@ -18,7 +18,7 @@ function liveAndDie(stage: Stage, members: string): void {
 }
 
 /** A new proposer reads the key from these members. */
-function look(stage: Stage, name: string, members: string, clock = 60): void {
+function readFrom(stage: Stage, name: string, members: string, clock = 60): void {
   stage.proposer(name, clock);
   stage.read(name);
   stage.round(name, members);
@@ -27,16 +27,16 @@ function look(stage: Stage, name: string, members: string, clock = 60): void {
 }
 
 /** All members accept the value of X, but their replies are lost. The value is then read, erased and purged. */
-function appliedAndForgotten(stage: Stage, members: string): void {
+function applyAndPurge(stage: Stage, members: string): void {
   stage.proposer('X');
   stage.put('X', true);
   stage.deliverSilently('X', members, 'prepare');
-  look(stage, 'V', members, 4);
+  readFrom(stage, 'V', members, 4);
   stage.proposer('Y', 8);
   stage.erase('Y', 'A', members);
   stage.round('Y', members);
   stage.deliver('Y', members, 'purge');
-  look(stage, 'U', members, 20);
+  readFrom(stage, 'U', members, 20);
 }
 
 export const ROUND_SCRIPTS: readonly Script[] = [
@@ -45,14 +45,14 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     story: 'A, B and C purge the tombstone and accept X in a fast round; the classic tombstone at D dominates X',
     members: 'ABCD',
     steps: (stage) => {
-      liveAndDie(stage, 'ABCD');
+      putAndErase(stage, 'ABCD');
       stage.deliver('W', 'ABC', 'purge');
       stage.proposer('X', 20);
       stage.put('X');
       stage.deliver('X', 'ABC', 'prepare');
-      stage.goOn('X');
+      stage.runTimers('X');
       stage.round('X', 'ABC');
-      look(stage, 'Z', 'BCD');
+      readFrom(stage, 'Z', 'BCD');
     },
   },
   {
@@ -75,7 +75,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       }
       stage.deliver('W', 'ABC', 'purge');
       stage.deliver('X', 'ABC', 'prepare', 0);
-      look(stage, 'Z', 'ABC');
+      readFrom(stage, 'Z', 'ABC');
     },
   },
   {
@@ -88,12 +88,12 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.deliver('X', 'AB', 'prepare');
       stage.deliver('X', 'A', 'accept');
       stage.proposer('Z', 19);
-      stage.cut('Z', 'A');
+      stage.disconnect('Z', 'A');
       stage.put('Z');
       stage.round('Z', 'BC');
       stage.change('X');
       stage.deliver('X', 'BC', 'accept');
-      look(stage, 'Y', 'BC');
+      readFrom(stage, 'Y', 'BC');
     },
   },
   {
@@ -101,21 +101,21 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     story: 'an old Forget reaches the tombstone of the next incarnation at A and B; C still holds that incarnation',
     members: 'ABC',
     steps: (stage) => {
-      liveAndDie(stage, 'ABC');
+      putAndErase(stage, 'ABC');
       stage.deliver('W', 'ABC', 'purge');
       stage.proposer('X', 20);
-      stage.cut('X', 'A');
+      stage.disconnect('X', 'A');
       stage.put('X', true);
       stage.proposer('Y', 35);
       stage.round('X', 'BC');
-      look(stage, 'V', 'AB', 26);
+      readFrom(stage, 'V', 'AB', 26);
       stage.erase('Y', 'A', 'AB');
       stage.round('Y', 'AB');
       stage.proposer('U', 40);
       stage.read('U');
       stage.deliver('U', 'AB', 'read');
       stage.deliver('W', 'AB', 'purge');
-      look(stage, 'Z', 'BC');
+      readFrom(stage, 'Z', 'BC');
     },
   },
   {
@@ -123,7 +123,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     story: 'A and B promise round 4 to X and purge the key; all accept Y in fast round 3; X then writes at round 4',
     members: 'ABC',
     steps: (stage) => {
-      liveAndDie(stage, 'ABC');
+      putAndErase(stage, 'ABC');
       stage.proposer('X', 3);
       stage.put('X');
       stage.deliver('X', 'AB', 'prepare');
@@ -132,7 +132,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.put('Y');
       stage.deliver('Y', 'ABC', 'prepare');
       stage.deliver('X', 'AB', 'accept');
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -140,13 +140,13 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     story: 'X is applied, read, erased and purged; all members then accept its retry in a fast round',
     members: 'ABC',
     steps: (stage) => {
-      appliedAndForgotten(stage, 'ABC');
+      applyAndPurge(stage, 'ABC');
       for (let i = 0; i < 3; i++) {
         stage.retry('X');
         stage.deliver('X', 'ABC', 'prepare');
         stage.deliver('X', 'ABC', 'accept');
       }
-      look(stage, 'Z', 'ABC');
+      readFrom(stage, 'Z', 'ABC');
     },
   },
   {
@@ -156,15 +156,15 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     members: 'ABC',
     steps: (stage) => {
       stage.proposer('X');
-      stage.cut('X', 'A');
+      stage.disconnect('X', 'A');
       stage.put('X', true);
       stage.round('X', 'BC');
       stage.deliver('X', 'C', 'chosen');
       stage.proposer('Y', 10);
-      look(stage, 'V', 'AB', 4);
+      readFrom(stage, 'V', 'AB', 4);
       stage.erase('Y', 'B', 'AB');
       stage.round('Y', 'AB');
-      look(stage, 'U', 'AB', 20);
+      readFrom(stage, 'U', 'AB', 20);
       stage.proposer('Z', 40);
       stage.read('Z');
       stage.deliver('Z', 'C', 'read');
@@ -191,7 +191,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.proposer('W', 20);
       stage.eraseAfter('W', life);
       stage.round('W', 'ABC');
-      look(stage, 'Z', 'ABC');
+      readFrom(stage, 'Z', 'ABC');
     },
   },
   {
@@ -209,7 +209,7 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.deliver('X', 'A', 'accept');
       stage.retry('X');
       stage.round('X', 'BC');
-      look(stage, 'Z', 'AB');
+      readFrom(stage, 'Z', 'AB');
     },
   },
   {
@@ -231,13 +231,13 @@ export const ROUND_SCRIPTS: readonly Script[] = [
     story: 'X is applied, read, erased and purged; the only member refuses a duplicate of its Prepare; X then retries',
     members: 'A',
     steps: (stage) => {
-      appliedAndForgotten(stage, 'A');
+      applyAndPurge(stage, 'A');
       stage.deliver('X', 'A', 'prepare', 0);
       for (let i = 0; i < 3; i++) {
         stage.retry('X');
         stage.round('X', 'A');
       }
-      look(stage, 'Z', 'A');
+      readFrom(stage, 'Z', 'A');
     },
   },
 ];

@@ -18,5 +18,5 @@ export interface Script {
 export function play(script: Script, cores: Cores, off: readonly ShellRule[] = []): string | null {
   const stage = new Stage(cores, script.members, off);
   script.steps(stage);
-  return stage.judge();
+  return stage.check();
 }

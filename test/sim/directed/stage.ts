@@ -8,9 +8,9 @@
  */
 import { History } from '../history.ts';
 import { Invariants, Violation } from '../invariants.ts';
-import { placeOf } from '../../../kv/paxos/quorum.ts';
+import { memberIndexOf } from '../../../kv/paxos/quorum.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
-import { floorAbove } from '../../../kv/paxos/ballot.ts';
+import { lowWaterAbove } from '../../../kv/paxos/ballot.ts';
 import { bindOf, EMPTY, NOTHING_HELD, type Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import type { Ballot, Bind, Cell, Config, Member, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
@@ -32,7 +32,7 @@ interface Sent {
   readonly message: RegisterRequest;
 }
 
-interface Actor {
+interface ScriptedProposer {
   readonly proposer: Proposer;
   readonly sent: Sent[];
 }
@@ -53,7 +53,7 @@ export class Stage {
   readonly #lostEpochs = new Map<string, number>();
   /** The states that each member has read from its sources and has not merged yet. */
   readonly #copies = new Map<string, readonly SourceState[] | null>();
-  readonly #actors = new Map<string, Actor>();
+  readonly #proposers = new Map<string, ScriptedProposer>();
   readonly #open = new Map<Operation, HistoryOperation | null>();
   readonly #erases = new Map<number, true>();
   #ids = 0;
@@ -78,12 +78,12 @@ export class Stage {
       slowMsMin: 0,
       slowMsMax: 0,
       rereads: 0, // Repeated reads change no state.
-      forgets: true,
+      purges: true,
       deliversOnce: false,
     };
     const proposer: Proposer = { ...base, limits, clock };
-    this.#actors.set(name, { proposer, sent: [] });
-    this.learns(name);
+    this.#proposers.set(name, { proposer, sent: [] });
+    this.learnConfig(name);
   }
 
   put(name: string, isBound = false): Operation {
@@ -153,7 +153,11 @@ export class Stage {
       const { epoch } = acceptor;
       const ballot = { epoch, round, proposer: 1 };
       acceptor.keys.set('other', { ...NOTHING_HELD, promised: ballot, acceptedAt: ballot, cell: EMPTY, seen: null });
-      this.#cores.stepAcceptor(acceptor, { kind: 'purge', epoch, key: 'other', ballot, floor: floorAbove(ballot) }, []);
+      this.#cores.stepAcceptor(
+        acceptor,
+        { kind: 'purge', epoch, key: 'other', ballot, lowWater: lowWaterAbove(ballot) },
+        [],
+      );
     }
   }
 
@@ -172,7 +176,7 @@ export class Stage {
 
   /** Exchanges requests and replies with these members, until the proposer sends nothing new or only a hint. */
   round(name: string, to: string): void {
-    const { sent } = this.#actor(name);
+    const { sent } = this.#proposerNamed(name);
     for (let last = sent.at(-1); last !== undefined && !isHint(last); last = sent.at(-1)) {
       this.deliver(name, to, last.message.kind);
       if (sent.at(-1) === last) return;
@@ -181,24 +185,24 @@ export class Stage {
 
   /** Times out the current attempt. The proposer decides with the replies that it has, or starts another attempt. */
   retry(name: string): void {
-    const { sent } = this.#actor(name);
+    const { sent } = this.#proposerNamed(name);
     const before = sent.length;
     for (let i = 0; i < 2 && sent.length === before; i++) {
       this.#nowMs += 2 * ATTEMPT_MS;
-      this.goOn(name);
+      this.runTimers(name);
     }
   }
 
   /** Runs the proposer's timers, so that it stops waiting for the slowest members. */
-  goOn(name: string): void {
+  runTimers(name: string): void {
     this.#propose(name, (proposer, out) => this.#cores.stepTime(proposer, this.#nowMs, out));
   }
 
   /** Notifies the proposer that it has lost its connections to these members. */
-  cut(name: string, members: string): void {
-    const { proposer } = this.#actor(name);
+  disconnect(name: string, members: string): void {
+    const { proposer } = this.#proposerNamed(name);
     for (const member of members) {
-      const place = placeOf(proposer.config as Config, memberOf(member));
+      const place = memberIndexOf(proposer.config as Config, memberOf(member));
       if (place < 0) continue;
       this.#propose(name, (_, out) => this.#cores.stepConnected(proposer, place, false, this.#nowMs, out));
     }
@@ -230,7 +234,7 @@ export class Stage {
   }
 
   /** The proposer learns the configuration of this epoch, which defaults to the newest. */
-  learns(name: string, e: number = this.newest.epoch): void {
+  learnConfig(name: string, e: number = this.newest.epoch): void {
     const config = this.#invariants.configAt(e);
     const all = (1 << config.members.length) - 1;
     this.#propose(name, (proposer, out) => this.#cores.stepConfig(proposer, config, all, this.#nowMs, out));
@@ -241,9 +245,9 @@ export class Stage {
     this.adopt(this.#off.includes('seal') ? name : name + candidates);
     if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.newest.epoch) return;
     const states = [...candidates].map((id) => {
-      const { floor, keys } = this.#at(id);
+      const { lowWater, keys } = this.#at(id);
       const entries = Array.from(keys, ([key, entry]) => [key, { ...entry }] as const);
-      return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, floor, entries };
+      return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, lowWater, entries };
     });
     this.#copies.set(name, this.#cores.selectSources(this.newest, states));
   }
@@ -253,7 +257,7 @@ export class Stage {
     const states = this.#copies.get(name) ?? null;
     if (states === null) return;
     this.#copies.delete(name);
-    this.#cores.merge(this.#at(name), this.newest, states, [KEY]);
+    this.#cores.applyTransfer(this.#at(name), this.newest, states, [KEY]);
     this.#syncedEpochs.set(name, this.newest.epoch);
     this.adopt(name);
   }
@@ -264,7 +268,7 @@ export class Stage {
   }
 
   /** Runs the final checks, and returns the violation or null. */
-  judge(): string | null {
+  check(): string | null {
     try {
       this.#invariants.finish();
       this.#history.finish();
@@ -284,8 +288,8 @@ export class Stage {
     return acceptor;
   }
 
-  #actor(name: string): Actor {
-    const actor = this.#actors.get(name);
+  #proposerNamed(name: string): ScriptedProposer {
+    const actor = this.#proposers.get(name);
     if (actor === undefined) throw new Error(`The script has not created the proposer ${name}.`);
     return actor;
   }
@@ -297,7 +301,7 @@ export class Stage {
   }
 
   #deliver(name: string, to: string, kind: RegisterRequest['kind'], nth: number, isAnswered: boolean): void {
-    const fitting = this.#actor(name).sent.filter((s) => s.to === to && s.message.kind === kind);
+    const fitting = this.#proposerNamed(name).sent.filter((s) => s.to === to && s.message.kind === kind);
     const sent = fitting.at(nth);
     if (sent === undefined) return;
     const acceptor = this.#at(to);
@@ -315,7 +319,7 @@ export class Stage {
   }
 
   #propose(name: string, step: (proposer: Proposer, out: ProposerEffect[]) => void): void {
-    const actor = this.#actor(name);
+    const actor = this.#proposerNamed(name);
     const out: ProposerEffect[] = [];
     step(actor.proposer, out);
     for (const effect of out) {
@@ -328,7 +332,7 @@ export class Stage {
     }
   }
 
-  #send(actor: Actor, message: RegisterRequest, places: number): void {
+  #send(actor: ScriptedProposer, message: RegisterRequest, places: number): void {
     if (message.kind === 'prepare' && message.fast !== null) {
       this.#invariants.onOffer(KEY, message.ballot, true, message.fast);
     } else if (message.kind === 'accept') this.#invariants.onOffer(KEY, message.ballot, false, message.cell);

@@ -51,7 +51,7 @@ class Walk {
     const mix = changes.flatMap((move) => new Array<() => void>(random.below(3)).fill(move));
     this.#start();
     for (let i = 0; i < MOVES; i++) random.pick(mix.length > 0 && random.chance(0.4) ? mix : usual)();
-    return this.#stage.judge();
+    return this.#stage.check();
   }
 
   #start(): void {
@@ -59,7 +59,7 @@ class Walk {
     const name = String.fromCharCode(97 + this.#proposers.length);
     this.#proposers.push(name);
     stage.proposer(name, 4 * this.#proposers.length);
-    if (this.#random.chance(0.4)) stage.cut(name, this.#member());
+    if (this.#random.chance(0.4)) stage.disconnect(name, this.#member());
     const kind = this.#random.pick(['put', 'put', 'change', 'read', 'erase'] as const);
     if (kind === 'erase') stage.erase(name, this.#member(), this.#nodes);
     else if (kind === 'put') stage.put(name, true);
@@ -69,7 +69,7 @@ class Walk {
       stage.deliver(name, this.#some(0.8), 'purge');
     } else {
       stage.deliver(name, this.#some(0.7), 'prepare');
-      stage.goOn(name);
+      stage.runTimers(name);
       stage.deliver(name, this.#some(0.3), 'accept');
     }
   }
@@ -80,7 +80,7 @@ class Walk {
     const kind = this.#random.pick(['accept', 'accept', 'prepare', 'read', 'chosen', 'purge', 'retry'] as const);
     if (kind !== 'retry') return stage.deliver(name, this.#some(0.7), kind, this.#random.pick([-1, -1, 0]));
     stage.retry(name);
-    stage.learns(name);
+    stage.learnConfig(name);
     stage.round(name, this.#some(0.8));
   }
 

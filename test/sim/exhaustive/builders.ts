@@ -22,11 +22,11 @@ export function across(kind: Kind, p: number, rounds: readonly (readonly number[
 }
 
 export function only(operations: readonly OperationPlan[], rest: Partial<Variant> = {}): readonly Variant[] {
-  return [{ name: 'one', first: founded(3), operations, ...rest }];
+  return [{ name: 'one', first: initialConfig(3), operations, ...rest }];
 }
 
 /** The first configuration, with the members 0, 1, and so on. */
-export function founded(members: number, size: number = members): ClusterConfig {
+export function initialConfig(members: number, size: number = members): ClusterConfig {
   return firstConfig('search', size, count(members).map(memberOf), 'memory');
 }
 

@@ -3,7 +3,7 @@
  * the simulation (../controls). A rule outside the cores is disabled by a flag of the model.
  */
 import { findControl } from '../controls/index.ts';
-import { one } from '../controls/control.ts';
+import { patch } from '../controls/control.ts';
 import type { Replacement } from '../cores.ts';
 
 export interface ExhaustiveControl {
@@ -59,7 +59,7 @@ export const EXHAUSTIVE_CONTROLS: readonly ExhaustiveControl[] = [
     name: 'empty-read-unsealed',
     rule: 'a plain read returns an empty result only if the tombstone is known to be chosen',
     scenario: 'erase-read-read',
-    replacements: one('read', 'return knownChosen(', 'return !chosen.cell.live || knownChosen('),
+    replacements: patch('read', 'return knownChosen(', 'return !chosen.cell.live || knownChosen('),
   },
   {
     name: 'refused-copies',

@@ -1,5 +1,5 @@
 /** The scenarios with several configurations. The configurations are decided in order, each at any time. */
-import { across, count, fill, founded, only, remove, replace, resize, restart } from './builders.ts';
+import { across, count, fill, initialConfig, only, remove, replace, resize, restart } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
 const three = count(3);
@@ -9,8 +9,8 @@ function quick(name: string, about: string, variants: readonly Variant[]): Scena
   return { name, about, isQuick: true, variants };
 }
 
-const REPLACED = { first: founded(3), steps: [replace(0, 3)] };
-const REMOVED = { first: founded(3), steps: [remove(2)] };
+const REPLACED = { first: initialConfig(3), steps: [replace(0, 3)] };
+const REMOVED = { first: initialConfig(3), steps: [remove(2)] };
 
 export const EPOCH_SCENARIOS: readonly Scenario[] = [
   quick(
@@ -28,7 +28,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
   quick(
     'fill',
     'two of three members bootstrap, and the third joins during two puts',
-    only([across('put', 1, [[1], []]), across('put', 2, [[], [1]])], { first: founded(2, 3), steps: [fill(2)] }),
+    only([across('put', 1, [[1], []]), across('put', 2, [[], [1]])], { first: initialConfig(2, 3), steps: [fill(2)] }),
   ),
   quick(
     'low-rounds',
@@ -52,7 +52,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'low-versions',
     'a change in a later epoch begins with a lower round than the put before it',
     only([across('put', 1, [[9], []]), { kind: 'change', p: 2, rounds: [[], [1, 10]] }], {
-      first: founded(2, 3),
+      first: initialConfig(2, 3),
       steps: [fill(2)],
     }),
   ),
@@ -60,7 +60,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'purge-retry',
     'a put is retried after its key was erased and purged in a later epoch',
     only([across('put', 1, [[9], [3]], { mortal: true }), across('erase', 2, [[], [1]])], {
-      first: founded(2, 3),
+      first: initialConfig(2, 3),
       steps: [fill(2)],
       forgets: true,
       prefix: [
@@ -125,7 +125,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'three-two-one',
     'two of three members hold a value, and two members are removed',
     only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [1], [1]], classic)], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [remove(0), remove(1)],
       prefix: [{ operation: 0, members: [0, 1] }],
     }),
@@ -134,7 +134,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'skipped-decrease',
     'two of three members hold a value; two removals and a replacement follow, which members may skip',
     only([across('put', 1, [[1], [], [], []], classic), across('read', 2, [[], [], [], [1]], classic)], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [remove(2), remove(0), replace(1, 3)],
       prefix: [{ operation: 0, members: [0, 2] }],
     }),
@@ -143,7 +143,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'resize-fill',
     'two of three members hold a value, and a fourth vote is added and then filled',
     only([across('put', 1, [[1], [], []], classic), across('read', 2, [[], [], [1]], classic)], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [resize(1), fill(3)],
       prefix: [{ operation: 0, members: [0, 1] }],
     }),
@@ -152,7 +152,7 @@ export const EPOCH_SCENARIOS: readonly Scenario[] = [
     'restart-retry',
     'all members lose a value, the cluster restarts empty, and the put is retried',
     only([across('put', 1, [[1], [1, 2]])], {
-      first: founded(1),
+      first: initialConfig(1),
       steps: [restart(1)],
       prefix: [{ operation: 0, members: [0], steps: 1 }],
     }),

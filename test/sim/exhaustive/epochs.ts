@@ -15,13 +15,13 @@ export function expandEpochs(model: Model, state: State): void {
     for (const config of model.variant.configs.slice(epoch)) {
       // An empty node outside the configuration has no effect on anything.
       if (syncedEpoch === 0 && !hasMember(config, memberName(m))) continue;
-      model.give(adopted(model, state, m, config), (narrator) => narrator.adoption(m, config));
+      model.emitMemberChange(adopted(model, state, m, config), (narrator) => narrator.adoption(m, config));
     }
     const after = merged(model, state, m);
-    if (after !== null) return model.give(after, (narrator) => narrator.merge(m));
+    if (after !== null) return model.emitMemberChange(after, (narrator) => narrator.merge(m));
     for (let source = 0; source < state.members.length; source++) {
       const next = copied(model, state, m, source);
-      if (next !== null) model.give(next.state, (narrator) => narrator.copy(m, source, next.page));
+      if (next !== null) model.emitMemberChange(next.state, (narrator) => narrator.copy(m, source, next.page));
     }
   });
 }

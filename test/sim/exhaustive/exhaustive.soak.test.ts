@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { loadCores } from '../cores.ts';
-import { founded, op } from './builders.ts';
+import { initialConfig, op } from './builders.ts';
 import { EXHAUSTIVE_CONTROLS } from './controls.ts';
 import { Model } from './model.ts';
 import { runScenario } from './run.ts';
@@ -30,7 +30,7 @@ async function answersOf(variant: Variant): Promise<Set<string>> {
   const found = new Set<string>();
   for (let text = open.pop(); text !== undefined; text = open.pop()) {
     const { answers } = decode(text, model.shape).state;
-    const said = answers.map((answer) => model.words.answers.at(answer));
+    const said = answers.map((answer) => model.tables.answers.at(answer));
     found.add(said.map((answer) => (answer === null ? 'none' : `${answer.kind} ${String(answer.result)}`)).join());
     model.expand(text, (next) => {
       if (!seen.has(next)) open.push(next);
@@ -67,7 +67,7 @@ describe('the exhaustive checker', () => {
   });
 
   it('finds the same results without the symmetry reduction of members', async () => {
-    const plans = { first: founded(3), name: 'plain', operations: [op('put', 1, [1]), op('read', 2, [2])] };
+    const plans = { first: initialConfig(3), name: 'plain', operations: [op('put', 1, [1]), op('read', 2, [2])] };
     const reduced = await answersOf(plans);
     assert.ok(reduced.size > 5);
     assert.deepEqual(await answersOf({ ...plans, alike: [] }), reduced);
@@ -75,7 +75,7 @@ describe('the exhaustive checker', () => {
 
   it('finds the same results when a step that only sends is a state of its own', async () => {
     const operations = [op('put', 1, [1]), op('put', 2, [2]), op('read', 3, [3])];
-    const plans = { first: founded(2), name: 'plain' };
+    const plans = { first: initialConfig(2), name: 'plain' };
     const reduced = await answersOf({ ...plans, operations });
     assert.ok(reduced.size > 8);
     // The reduction does not apply to operations that share a proposer, because they can affect each other.

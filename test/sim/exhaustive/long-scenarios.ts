@@ -1,5 +1,5 @@
 /** Larger scenarios that are run by hand. Some finish within minutes, and others run until they reach a limit. */
-import { across, count, everyOrder, founded, grow, history, only, op, remove, replace } from './builders.ts';
+import { across, count, everyOrder, initialConfig, grow, history, only, op, remove, replace } from './builders.ts';
 import type { Draft } from './builders.ts';
 import type { Scenario, Variant } from './scenario.ts';
 
@@ -13,18 +13,18 @@ function long(name: string, about: string, variants: readonly Variant[]): Scenar
 }
 
 export const LONG_SCENARIOS: readonly Scenario[] = [
-  long('put-put-2', 'two puts, two attempts each', everyOrder([put2, put2], { first: founded(3) })),
+  long('put-put-2', 'two puts, two attempts each', everyOrder([put2, put2], { first: initialConfig(3) })),
   long(
     'put-put-hints',
     'two puts with two attempts each, where members may learn what is chosen',
-    everyOrder([put2, put2], { first: founded(3), hints: true }),
+    everyOrder([put2, put2], { first: initialConfig(3), hints: true }),
   ),
   long(
     'put-put-refusals',
     'two puts that receive refusals, the first with two attempts',
-    everyOrder([put2, { kind: 'put', draws: 1 }], { first: founded(3), nacks: true }),
+    everyOrder([put2, { kind: 'put', draws: 1 }], { first: initialConfig(3), nacks: true }),
   ),
-  long('put-read-2', 'a put with two attempts, and a read', everyOrder([put2, read2], { first: founded(3) })),
+  long('put-read-2', 'a put with two attempts, and a read', everyOrder([put2, read2], { first: initialConfig(3) })),
   long(
     'three-puts',
     'three puts, one attempt each',
@@ -34,7 +34,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
         { kind: 'put', draws: 1 },
         { kind: 'put', draws: 1 },
       ],
-      { first: founded(3) },
+      { first: initialConfig(3) },
     ),
   ),
   long(
@@ -47,7 +47,11 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
     'one change with three attempts, and a read',
     only([op('change', 1, [1, 2, 3, 4, 5, 6]), op('read', 2, [7])]),
   ),
-  long('change-change-2', 'two changes, two attempts each', everyOrder([change2, change2], { first: founded(3) })),
+  long(
+    'change-change-2',
+    'two changes, two attempts each',
+    everyOrder([change2, change2], { first: initialConfig(3) }),
+  ),
   long(
     'change-change-k1',
     'two changes with two attempts each, and a history of one ballot',
@@ -76,7 +80,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
         { ...put2, mortal: true },
         { kind: 'erase', draws: 2 },
       ],
-      { first: founded(3) },
+      { first: initialConfig(3) },
     ),
   ),
   long(
@@ -92,7 +96,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
         { ...put2, mortal: true },
         { kind: 'erase', draws: 1 },
       ],
-      { first: founded(3), forgets: true },
+      { first: initialConfig(3), forgets: true },
     ),
   ),
   long(
@@ -132,7 +136,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
   long(
     'four-members-puts',
     'two puts on four members',
-    everyOrder([put2, { kind: 'put', draws: 1 }], { first: founded(4) }),
+    everyOrder([put2, { kind: 'put', draws: 1 }], { first: initialConfig(4) }),
   ),
   long(
     'five-members-puts',
@@ -142,19 +146,22 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
         { kind: 'put', draws: 1 },
         { kind: 'put', draws: 1 },
       ],
-      { first: founded(5) },
+      { first: initialConfig(5) },
     ),
   ),
   long(
     'replace-puts',
     'a put that is retried after a member was replaced, and another put in the new epoch',
-    only([across('put', 1, [[1], [2]]), across('put', 2, [[], [1, 3]])], { first: founded(3), steps: [replace(0, 3)] }),
+    only([across('put', 1, [[1], [2]]), across('put', 2, [[], [1, 3]])], {
+      first: initialConfig(3),
+      steps: [replace(0, 3)],
+    }),
   ),
   long(
     'replace-read',
     'a put that is retried after a member was replaced, and a read in the new epoch',
     only([across('put', 1, [[1], [2]]), across('read', 2, [[], [1, 3]])], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [replace(0, 3)],
     }),
   ),
@@ -162,7 +169,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
     'replace-erase',
     'a put, and its erase and purge in the epoch after a member was replaced',
     only([across('put', 1, [[1], [3]], mortal), across('erase', 2, [[], [1]])], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [replace(0, 3)],
       forgets: true,
       prefix: [{ operation: 0, members: count(3), steps: 1 }],
@@ -178,7 +185,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
         across('read', 3, [[], [], [2]]),
       ],
       {
-        first: founded(3),
+        first: initialConfig(3),
         steps: [remove(0), remove(1)],
       },
     ),
@@ -187,7 +194,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [
     'grow-puts',
     'two puts while a fourth member is added',
     only([across('put', 1, [[1], [1]]), across('put', 2, [[], [2]], { classic: true })], {
-      first: founded(3),
+      first: initialConfig(3),
       steps: [grow(3)],
     }),
   ),

@@ -31,7 +31,7 @@ Options:
 const STATES_MAX = 3_000_000;
 const PROGRESS_MS = 10_000;
 /** How often the search yields to the event loop, so that the signal handlers can run. */
-const BREATH_MS = 200;
+const YIELD_MS = 200;
 
 export const EXHAUSTIVE_COMMAND: Command = {
   name: 'exhaustive',
@@ -71,7 +71,7 @@ async function run(args: readonly string[]): Promise<number> {
     },
   });
   const [path] = positionals;
-  if (values.help) return say(USAGE);
+  if (values.help) return print(USAGE);
   if (values.controls) return listControls();
   if (path === undefined || values.list) return list(values.json);
   const [name, variant] = path.split('/') as [string, string?];
@@ -102,14 +102,14 @@ async function searchAll(options: Options): Promise<number> {
   try {
     for (const scenario of scenarios) {
       if (isStopped || performance.now() >= options.untilMs) break;
-      const watch = new Watch(scenario.name, options, () => isStopped);
+      const watch = new SearchProgress(scenario.name, options, () => isStopped);
       const result = await runScenario(
         scenario,
         options.control,
         { statesMax: options.statesMax, mustStop: (progress) => watch.mustStop(progress) },
         options.variant,
       );
-      tell(result, options);
+      printResult(result, options);
       if (result.violation !== null) return 1;
     }
   } finally {
@@ -119,12 +119,12 @@ async function searchAll(options: Options): Promise<number> {
 }
 
 /** Periodically yields to the event loop, prints the progress of a search, and stops it at the time limit. */
-class Watch {
+class SearchProgress {
   readonly #name: string;
   readonly #options: Options;
   readonly #isStopped: () => boolean;
-  #breathedMs = performance.now();
-  #toldMs = performance.now();
+  #yieldedMs = performance.now();
+  #reportedMs = performance.now();
 
   constructor(name: string, options: Options, isStopped: () => boolean) {
     this.#name = name;
@@ -134,18 +134,18 @@ class Watch {
 
   async mustStop({ states, transitions, depth }: SearchReport): Promise<boolean> {
     const nowMs = performance.now();
-    if (nowMs - this.#breathedMs < BREATH_MS) return false;
-    this.#breathedMs = nowMs;
+    if (nowMs - this.#yieldedMs < YIELD_MS) return false;
+    this.#yieldedMs = nowMs;
     await new Promise<void>((resolve) => setImmediate(resolve));
-    if (!this.#options.json && nowMs - this.#toldMs >= PROGRESS_MS) {
-      this.#toldMs = nowMs;
+    if (!this.#options.json && nowMs - this.#reportedMs >= PROGRESS_MS) {
+      this.#reportedMs = nowMs;
       console.error(`  ${this.#name}: ${states} states, ${transitions} transitions, depth ${depth} so far`);
     }
     return this.#isStopped() || nowMs >= this.#options.untilMs;
   }
 }
 
-function tell(result: ScenarioResult, { control, json }: Options): void {
+function printResult(result: ScenarioResult, { control, json }: Options): void {
   const off = control?.name ?? null;
   if (json) return console.log(JSON.stringify({ ...result, off }));
   const { scenario, states, transitions, depth, seconds, variants, complete } = result;
@@ -190,9 +190,9 @@ function list(json: boolean): number {
       isQuick,
       variants: variants.length,
     }));
-    return say(JSON.stringify(rows));
+    return print(JSON.stringify(rows));
   }
-  return say(
+  return print(
     SCENARIOS.map(({ name, about, isQuick }) => `${name.padEnd(28)} ${isQuick ? 'quick' : 'long '}  ${about}`).join(
       '\n',
     ),
@@ -200,12 +200,12 @@ function list(json: boolean): number {
 }
 
 function listControls(): number {
-  return say(
+  return print(
     EXHAUSTIVE_CONTROLS.map(({ name, rule, scenario }) => `${name.padEnd(28)} ${rule} (${scenario})`).join('\n'),
   );
 }
 
-function say(text: string): number {
+function print(text: string): number {
   console.log(text);
   return 0;
 }

@@ -11,7 +11,7 @@ import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import type { Config, Entry, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Progress, SourceState } from '../../../kv/paxos/transfer.ts';
 import type { Cores } from '../cores.ts';
-import type { Words } from './words.ts';
+import type { InternTables } from './words.ts';
 
 export const KEY = 'k';
 
@@ -34,16 +34,16 @@ const CLOCK = 1_000_000;
 
 export class Members {
   readonly #cores: Cores;
-  readonly #words: Words;
+  readonly #tables: InternTables;
   readonly #states: Interner<MemberAcceptor> = new Interner('states of members');
   readonly #pages: Interner<Page> = new Interner('pages');
   readonly #steps: Map<number, MemberStep> = new Map();
   readonly #observations: Map<number, number> = new Map();
   readonly #adoptions: Map<string, number> = new Map();
 
-  constructor(cores: Cores, words: Words) {
+  constructor(cores: Cores, tables: InternTables) {
     this.#cores = cores;
-    this.#words = words;
+    this.#tables = tables;
   }
 
   /** The members of the first configuration are complete in it. The other nodes know nothing. */
@@ -64,14 +64,14 @@ export class Members {
   /** Returns the incarnation that the member holds, or -1 if there is none or it has no lifetime. */
   boundLife(state: number): number {
     const cell = this.at(state).keys.get(KEY)?.cell ?? null;
-    return cell === null || !cell.live || cell.bind === null ? -1 : this.#words.life(cell);
+    return cell === null || !cell.live || cell.bind === null ? -1 : this.#tables.life(cell);
   }
 
   deliver(state: number, request: number): MemberStep {
     const at = state * PAIRED + request;
     let step = this.#steps.get(at);
     if (step === undefined) {
-      step = this.#deliver(state, this.#words.requests.at(request).message);
+      step = this.#deliver(state, this.#tables.requests.at(request).message);
       this.#steps.set(at, step);
     }
     return step;
@@ -90,12 +90,12 @@ export class Members {
     let accepted = -1;
     if (isAcceptance && entry !== undefined && entry.cell !== null) {
       const cell = message.kind === 'accept' ? message.cell : entry.cell;
-      accepted = this.#words.offer(message.ballot, message.kind === 'prepare', cell);
+      accepted = this.#tables.offer(message.ballot, message.kind === 'prepare', cell);
     }
     const held = before.keys.get(KEY);
     const isNew =
       held === undefined || !sameBallot(held.acceptedAt, message.ballot) || held.fast !== (message.kind === 'prepare');
-    const kept = reply === null ? NO_REPLY : this.#words.reply(reply);
+    const kept = reply === null ? NO_REPLY : this.#tables.reply(reply);
     return { state: this.#keep(acceptor), reply: kept, accepted, isNew, violation };
   }
 
@@ -105,7 +105,7 @@ export class Members {
     let after = this.#observations.get(at);
     if (after === undefined) {
       const acceptor = this.#copy(state, 0);
-      this.#cores.observe(acceptor, KEY, this.#words.lives.at(life).ver, []);
+      this.#cores.observe(acceptor, KEY, this.#tables.lives.at(life).created, []);
       after = this.#keep(acceptor);
       this.#observations.set(at, after);
     }
@@ -135,8 +135,8 @@ export class Members {
   }
 
   serve(state: number, member: number): number {
-    const { syncedEpoch, floor, keys } = this.at(state);
-    const page = { id: memberName(member), syncedEpoch, floor, entries: [...keys] };
+    const { syncedEpoch, lowWater, keys } = this.at(state);
+    const page = { id: memberName(member), syncedEpoch, lowWater, entries: [...keys] };
     return this.#pages.id(pageText(page), () => page);
   }
 
@@ -149,7 +149,7 @@ export class Members {
     );
     if (sources === null) return null;
     const acceptor = { ...this.#copy(state, member), syncedEpoch: config.epoch };
-    this.#cores.merge(acceptor, config, sources, [KEY]);
+    this.#cores.applyTransfer(acceptor, config, sources, [KEY]);
     this.#cores.withdrawObservations(acceptor);
     return this.adopt(this.#keep(acceptor), member, config);
   }
@@ -169,7 +169,7 @@ export class Members {
     const entry = acceptor.keys.get(KEY);
     if (entry !== undefined) keys.set(KEY, { ...entry });
     const place = acceptor.config?.members.findIndex(({ id }) => id === me.id) ?? -1;
-    return { ...acceptor, me, place, keys, clock: CLOCK };
+    return { ...acceptor, me, memberIndex: place, keys, clock: CLOCK };
   }
 
   /** Interns the acceptor without its clock. The clock only affects ballots, and the scenario defines those. */
@@ -178,31 +178,32 @@ export class Members {
   }
 }
 
-function acceptorText({ epoch, active, isComplete, syncedEpoch, floor, keys }: MemberAcceptor): string {
+function acceptorText({ epoch, active, isComplete, syncedEpoch, lowWater, keys }: MemberAcceptor): string {
   const flags = `${active ? '' : ' inactive'}${isComplete ? '' : ' incomplete'}`;
-  return `e${epoch}${flags} synced ${syncedEpoch} floor ${ballotText(floor)}: ${entryText(keys.get(KEY))}`;
+  return `e${epoch}${flags} synced ${syncedEpoch} lowWater ${ballotText(lowWater)}: ${entryText(keys.get(KEY))}`;
 }
 
-function pageText({ id, syncedEpoch, floor, entries }: Page): string {
-  return `${id} synced ${syncedEpoch} floor ${ballotText(floor)}: ${entryText([...entries][0]?.[1])}`;
+function pageText({ id, syncedEpoch, lowWater, entries }: Page): string {
+  return `${id} synced ${syncedEpoch} lowWater ${ballotText(lowWater)}: ${entryText([...entries][0]?.[1])}`;
 }
 
 function entryText(entry: Entry | undefined): string {
   if (entry === undefined) return 'unknown';
-  const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, floorBefore: fl, seen } = entry;
+  const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, lowWaterBefore: fl, seen } = entry;
   const held = `${fast ? 'fast ' : ''}${ballotText(ab)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
   return `promised ${ballotText(p)} accepted ${held} acceptedEpoch ${ae} floorBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
 }
 
 /** Checks that a step has kept the invariants of one acceptor, and returns the violation or null. */
 function describeRegress(before: Acceptor, after: Acceptor): string | null {
-  if (isLower(after.floor, before.floor)) return 'the low-water mark of a member decreased';
+  if (isLower(after.lowWater, before.lowWater)) return 'the low-water mark of a member decreased';
   if (after.epoch < before.epoch) return 'the epoch of a member decreased';
   if (after.clock < CLOCK) return 'the clock of a member decreased';
   const [was, is] = [before.keys.get(KEY), after.keys.get(KEY)];
   if (is === undefined) return null;
   if (was !== undefined && isLower(is.promised, was.promised)) return 'the promised ballot of a member decreased';
   if (compareBallots(is.acceptedAt, is.promised) > 0) return 'an acceptance is above the promise';
-  if (was === undefined && isLower(is.promised, before.floor)) return 'an entry was created below the low-water mark';
+  if (was === undefined && isLower(is.promised, before.lowWater))
+    return 'an entry was created below the low-water mark';
   return null;
 }

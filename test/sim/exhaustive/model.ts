@@ -19,7 +19,7 @@ import { Properties } from './properties.ts';
 import { ENDED, UNSTARTED } from './proposal-step.ts';
 import { Proposals } from './proposals.ts';
 import { copyMember, copyState, decode, encodeHead, encodeMember, initialState, join, withNumber } from './state.ts';
-import { NO_REPLY, Words } from './words.ts';
+import { NO_REPLY, InternTables } from './words.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Cores } from '../cores.ts';
 import type { MemberStep } from './members.ts';
@@ -38,7 +38,7 @@ export interface Arrival {
 }
 
 export class Model {
-  readonly words: Words = new Words();
+  readonly tables: InternTables = new InternTables();
   readonly members: Members;
   readonly proposals: Proposals;
   readonly properties: Properties;
@@ -61,9 +61,9 @@ export class Model {
     this.#sharesProposer = variant.operations.map(({ p }) => variant.operations.filter((o) => o.p === p).length > 1);
     this.shape = { operations: variant.operations.length, proposers: proposers.length, members: count };
     this.#alike = variant.alike ?? (variant.configs.length === 1 ? [[0, count]] : []);
-    this.members = new Members(cores, this.words);
-    this.proposals = new Proposals(cores, this.words, variant, count);
-    this.properties = new Properties(variant, this.words);
+    this.members = new Members(cores, this.tables);
+    this.proposals = new Proposals(cores, this.tables, variant, count);
+    this.properties = new Properties(variant, this.tables);
   }
 
   initial(): State {
@@ -95,7 +95,7 @@ export class Model {
     const core = state.cores[slot] as number;
     if (core === ENDED) return;
     if (core === UNSTARTED) return this.#start(state, slot);
-    for (const step of this.goOn(state, slot)) this.#take(state, slot, step);
+    for (const step of this.nextSteps(state, slot)) this.#take(state, slot, step);
     if (this.proposals.hasEnded(core)) return;
     for (const config of this.variant.configs) {
       if (config.epoch <= this.proposals.epochOf(core)) continue;
@@ -107,7 +107,7 @@ export class Model {
   #start(state: State, slot: number): void {
     const plan = this.#plan(slot);
     for (const before of plan.after ?? []) if (!this.proposals.hasEnded(state.cores[before] as number)) return;
-    for (const life of this.#aims(state, plan)) {
+    for (const life of this.#targets(state, plan)) {
       const called = this.called(state, slot, life);
       for (const config of this.variant.configs) {
         for (const step of this.begin(called, slot, config, life)) this.#take(called, slot, step);
@@ -119,7 +119,7 @@ export class Model {
   called(from: State, slot: number, life: number): State {
     const state = copyState(from);
     if (this.#plan(slot).kind !== 'collect') state.called[slot] = 1 + this.#answeredMask(from);
-    state.aims[slot] = life + 1;
+    state.targets[slot] = life + 1;
     return state;
   }
 
@@ -129,10 +129,10 @@ export class Model {
   }
 
   /** Returns the visible steps that an operation can take after its waiting replies and timeouts. */
-  goOn(state: State, slot: number): readonly ProposalStep[] {
+  nextSteps(state: State, slot: number): readonly ProposalStep[] {
     const marks = state.members.map((member) => member.marks[slot] as number);
     const replies = state.members.map((member) => member.replies[slot] as number[]);
-    return this.proposals.go(slot, state.cores[slot] as number, this.#cacheOf(state, slot), marks, replies);
+    return this.proposals.nextSteps(slot, state.cores[slot] as number, this.#cacheOf(state, slot), marks, replies);
   }
 
   #cacheOf(state: State, slot: number): number {
@@ -140,7 +140,7 @@ export class Model {
   }
 
   /** For an erase, returns the incarnations whose end was observed. For other operations, returns -1. */
-  #aims(state: State, plan: OperationPlan): readonly number[] {
+  #targets(state: State, plan: OperationPlan): readonly number[] {
     if (plan.kind !== 'erase') return [-1];
     return [...new Set(state.members.flatMap((member) => member.observed))];
   }
@@ -148,7 +148,7 @@ export class Model {
   #answeredMask(state: State): number {
     let mask = 0;
     state.answers.forEach((answer, slot) => {
-      const kind = this.words.answers.at(answer)?.kind;
+      const kind = this.tables.answers.at(answer)?.kind;
       if (kind === 'ok' || kind === 'applied') mask |= 1 << slot;
     });
     return mask;
@@ -157,9 +157,9 @@ export class Model {
   #take(from: State, slot: number, step: ProposalStep): void {
     const state = this.taken(from, slot, step);
     this.narrator?.push(() => this.narrator?.proposal(slot, step) ?? '');
-    let violation = step.violation ?? (step.erases < 0 ? null : this.#judgeErase(state, step.erases));
-    if (step.answer !== 0) violation ??= this.properties.judge(state);
-    if (step.answer !== 0 || violation !== null || this.#sharesProposer[slot]) this.#give(state, violation);
+    let violation = step.violation ?? (step.erases < 0 ? null : this.#checkErase(state, step.erases));
+    if (step.answer !== 0) violation ??= this.properties.check(state);
+    if (step.answer !== 0 || violation !== null || this.#sharesProposer[slot]) this.#emitState(state, violation);
     if (step.answer === 0 && violation === null) {
       for (let m = 0; m < this.shape.members; m++) {
         for (const request of step.sent) this.#deliver(state, m, request, false);
@@ -189,8 +189,8 @@ export class Model {
   }
 
   /** Checks that an erase targets a lifetime that can end, and that a quorum has observed the end. */
-  #judgeErase(state: State, life: number): string | null {
-    const { creator } = this.words.lives.at(life);
+  #checkErase(state: State, life: number): string | null {
+    const { creator } = this.tables.lives.at(life);
     if (this.#plan(creator).mortal !== true)
       return `the value of operation ${creator} was erased, although its lifetime has not ended`;
     const observers = state.members.filter((member) => member.observed.includes(life)).length;
@@ -198,14 +198,14 @@ export class Model {
     return observers >= quorumSize(size) ? null : `an erase was proposed with only ${observers} observations`;
   }
 
-  /** `isAlone` means that the state is unchanged since it was decoded, so only this member has to be encoded again. */
+  /** `isPollingOnly` means that the state is unchanged since it was decoded, so only this member has to be encoded again. */
   #deliver(state: State, m: number, request: number, isAlone: boolean): void {
     const arrived = this.arrived(state, m, request);
     if (arrived === null) return;
     const { step, next, chosen } = arrived;
     this.narrator?.push(() => this.narrator?.delivery(m, request, step) ?? '');
     if (chosen !== null) {
-      this.#give(chosen, arrived.violation ?? this.properties.judge(chosen));
+      this.#emitState(chosen, arrived.violation ?? this.properties.check(chosen));
     } else if (isAlone && this.narrator === null) {
       const blocks = [...this.#blocks];
       blocks[m] = encodeMember(next);
@@ -213,7 +213,7 @@ export class Model {
     } else {
       const changed = copyState(state);
       changed.members[m] = next;
-      this.#give(changed, arrived.violation);
+      this.#emitState(changed, arrived.violation);
     }
     this.narrator?.pop();
   }
@@ -225,20 +225,20 @@ export class Model {
   arrived(state: State, m: number, request: number): Arrival | null {
     const member = state.members[m] as MemberState;
     const isOnce = this.variant.once === true && this.variant.arrivesTwice !== true;
-    if (isOnce && member.got.includes(request)) return null;
+    if (isOnce && member.received.includes(request)) return null;
     const step = this.members.deliver(member.acceptor, request);
-    const { slot, message } = this.words.requests.at(request);
-    const isHeard =
+    const { slot, message } = this.tables.requests.at(request);
+    const isReplyUseful =
       step.reply !== NO_REPLY &&
       !(member.replies[slot] as number[]).includes(step.reply) &&
       this.proposals.isUseful(state.cores[slot] as number, member.marks[slot] as number, step.reply);
     const accepts =
       step.accepted >= 0 && !member.accepted.includes(step.accepted) && !state.chosen.includes(step.accepted);
-    if (step.state === member.acceptor && !isHeard && !accepts) return null;
+    if (step.state === member.acceptor && !isReplyUseful && !accepts) return null;
     const next = copyMember(member);
     next.acceptor = step.state;
-    if (isOnce) next.got = withNumber(member.got, request);
-    if (isHeard) next.replies[slot] = withNumber(member.replies[slot] as number[], step.reply);
+    if (isOnce) next.received = withNumber(member.received, request);
+    if (isReplyUseful) next.replies[slot] = withNumber(member.replies[slot] as number[], step.reply);
     let violation = step.violation;
     if (step.accepted >= 0) {
       this.#watch(next);
@@ -260,7 +260,7 @@ export class Model {
   }
 
   #isNowChosen(state: State, m: number, offer: number): boolean {
-    const { b, fast } = this.words.offers.at(offer);
+    const { b, fast } = this.tables.offers.at(offer);
     const config = this.variant.configs[b.epoch - 1] as Config;
     let count = 0;
     config.members.forEach(({ name }) => {
@@ -273,7 +273,7 @@ export class Model {
   /** Starts to watch the lifetime of the member's cell. It may end at any time, even after the cell is replaced. */
   #watch(member: MemberState): void {
     const life = this.members.boundLife(member.acceptor);
-    if (life < 0 || this.#plan(this.words.lives.at(life).creator).mortal !== true) return;
+    if (life < 0 || this.#plan(this.tables.lives.at(life).creator).mortal !== true) return;
     member.watched = withNumber(member.watched, life);
   }
 
@@ -282,7 +282,7 @@ export class Model {
       const changed = this.observed(state, m, life);
       if (changed === null) continue;
       this.narrator?.push(() => this.narrator?.observation(m, life) ?? '');
-      this.#give(changed, null);
+      this.#emitState(changed, null);
       this.narrator?.pop();
     }
   }
@@ -301,15 +301,15 @@ export class Model {
   }
 
   /** Emits a state in which a member has changed without a request. epochs.ts uses this. */
-  give(state: State, tell: (narrator: Narrator) => string): void {
+  emitMemberChange(state: State, describe: (narrator: Narrator) => string): void {
     const { narrator } = this;
-    narrator?.push(() => tell(narrator));
+    narrator?.push(() => describe(narrator));
     for (const member of state.members) this.#watch(member);
-    this.#give(state, null);
+    this.#emitState(state, null);
     narrator?.pop();
   }
 
-  #give(state: State, violation: string | null): void {
+  #emitState(state: State, violation: string | null): void {
     const order = this.narrator?.newOrder() ?? null;
     const text = join(encodeHead(state), state.members.map(encodeMember), this.#alike, order);
     this.#emit(text, violation);

@@ -10,7 +10,7 @@ import type { ProposalStep } from './proposal-step.ts';
 export class Narrator {
   readonly #model: Model;
   readonly #names: readonly string[];
-  readonly #told: (() => string)[] = [];
+  readonly #steps: (() => string)[] = [];
   /** The order into which the members of the last encoded state were sorted. */
   order: number[] = [];
 
@@ -19,17 +19,17 @@ export class Narrator {
     this.#names = names;
   }
 
-  push(tell: () => string): void {
-    this.#told.push(tell);
+  push(describe: () => string): void {
+    this.#steps.push(describe);
   }
 
   pop(): void {
-    this.#told.pop();
+    this.#steps.pop();
   }
 
   /** Describes the steps that lead to the state that is being emitted. */
   lines(): string[] {
-    return this.#told.map((tell) => tell()).filter((line) => line !== '');
+    return this.#steps.map((describe) => describe()).filter((line) => line !== '');
   }
 
   newOrder(): number[] {
@@ -38,20 +38,20 @@ export class Narrator {
   }
 
   delivery(m: number, request: number, step: MemberStep): string {
-    const { slot, message } = this.#model.words.requests.at(request);
-    const reply = step.reply === NO_REPLY ? '' : ` and replies ${replyText(this.#model.words.replies.at(step.reply))}`;
+    const { slot, message } = this.#model.tables.requests.at(request);
+    const reply = step.reply === NO_REPLY ? '' : ` and replies ${replyText(this.#model.tables.replies.at(step.reply))}`;
     return `${this.#name(m)} receives ${this.#operation(slot)}'s ${requestText(message)}${reply}; its state is now ${this.#model.members.describe(step.state)}`;
   }
 
   proposal(slot: number, step: ProposalStep): string {
-    const { words } = this.#model;
+    const { tables } = this.#model;
     const parts = step.inputs.map(([m, reply]) => {
       if (m === LEARNED) return `learning of epoch ${reply}`;
-      return m === TIMEOUT ? 'a timeout' : `${words.replies.at(reply).kind} of ${this.#name(m)}`;
+      return m === TIMEOUT ? 'a timeout' : `${tables.replies.at(reply).kind} of ${this.#name(m)}`;
     });
     const does: string[] = [];
-    for (const request of step.sent) does.push(`sends ${requestText(words.requests.at(request).message)}`);
-    const answer = words.answers.at(step.answer);
+    for (const request of step.sent) does.push(`sends ${requestText(tables.requests.at(request).message)}`);
+    const answer = tables.answers.at(step.answer);
     if (answer !== null) {
       const result =
         answer.result === undefined ? '' : answer.result === null ? ' nothing' : ` [${String(answer.result)}]`;
@@ -62,8 +62,8 @@ export class Narrator {
   }
 
   observation(m: number, life: number): string {
-    const { ver } = this.#model.words.lives.at(life);
-    return `${this.#name(m)} observes the end of the lifetime of ${ballotText(ver)}`;
+    const { created } = this.#model.tables.lives.at(life);
+    return `${this.#name(m)} observes the end of the lifetime of ${ballotText(created)}`;
   }
 
   adoption(m: number, config: Config): string {

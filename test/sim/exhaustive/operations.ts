@@ -35,21 +35,21 @@ export function appending(slot: number, creates: boolean): Change {
 }
 
 export function answerOf(plan: OperationPlan, outcome: Outcome): Answer {
-  if (outcome.kind === 'applied') return { kind: 'applied', result: outcome.result as Value, ver: null };
-  if (outcome.kind !== 'ok') return { kind: outcome.kind, result: undefined, ver: null };
+  if (outcome.kind === 'applied') return { kind: 'applied', result: outcome.result as Value, created: null };
+  if (outcome.kind !== 'ok') return { kind: outcome.kind, result: undefined, created: null };
   const cell = outcome.cell !== null && outcome.cell.live ? outcome.cell : null;
-  const ver = cell === null ? null : cell.created;
+  const created = cell === null ? null : cell.created;
   switch (plan.kind) {
     case 'put':
     case 'change':
     case 'extend':
-      return { kind: 'ok', result: outcome.result as Value, ver: outcome.result === null ? null : ver };
+      return { kind: 'ok', result: outcome.result as Value, created: outcome.result === null ? null : created };
     case 'read':
     case 'settle':
-      return { kind: 'ok', result: cell === null ? null : (cell.value as readonly number[]), ver };
+      return { kind: 'ok', result: cell === null ? null : (cell.value as readonly number[]), created };
     case 'erase':
     case 'collect':
-      return { kind: 'ok', result: null, ver: null };
+      return { kind: 'ok', result: null, created: null };
   }
 }
 

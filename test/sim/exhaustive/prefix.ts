@@ -22,12 +22,12 @@ export function runPrefix(model: Model): string {
 /** Describes the prefix for a trace. */
 export function describePrefix({ prefix = [], operations }: Variant): string[] {
   return prefix.map(({ members, does, operation = 0, steps, epoch }) => {
-    const who = members.map((m) => memberNames(m + 1)[m]).join(', ');
+    const names = members.map((m) => memberNames(m + 1)[m]).join(', ');
     const what = `${String(operations[operation]?.kind)} ${operation}`;
-    if (does === 'observe') return `before: ${who} observe the end of the lifetimes that they watch`;
-    if (does === 'adopt') return `before: ${who} adopt epoch ${String(epoch)} and do their state transfers`;
-    if (does === 'hints') return `before: ${who} receive the hints of ${what}`;
-    return `before: ${what} ${steps === undefined ? 'runs' : `takes ${steps} steps`} and reaches ${who}`;
+    if (does === 'observe') return `before: ${names} observe the end of the lifetimes that they watch`;
+    if (does === 'adopt') return `before: ${names} adopt epoch ${String(epoch)} and do their state transfers`;
+    if (does === 'hints') return `before: ${names} receive the hints of ${what}`;
+    return `before: ${what} ${steps === undefined ? 'runs' : `takes ${steps} steps`} and reaches ${names}`;
   });
 }
 
@@ -62,7 +62,9 @@ function nextStep(
     return { from, step };
   }
   const timeouts = (step: ProposalStep): number => step.inputs.filter(([m]) => m < 0).length;
-  const steps = model.goOn(state, slot).filter((step) => timeouts(step) <= 1 && step.answer + step.sent.length > 0);
+  const steps = model
+    .nextSteps(state, slot)
+    .filter((step) => timeouts(step) <= 1 && step.answer + step.sent.length > 0);
   steps.sort((a, b) => timeouts(a) - timeouts(b) || b.inputs.length - a.inputs.length);
   const step = steps.find((one) => one.inputs.some(([m]) => m >= 0));
   return step === undefined ? null : { from: state, step };
@@ -71,7 +73,7 @@ function nextStep(
 function deliver(model: Model, initial: State, slot: number, members: readonly number[], hints: boolean): State {
   let state = initial;
   for (const request of initial.sent) {
-    const { slot: sender, message } = model.words.requests.at(request);
+    const { slot: sender, message } = model.tables.requests.at(request);
     const isHint = message.kind === 'purge' || message.kind === 'chosen';
     if (sender !== slot || isHint !== hints) continue;
     for (const m of members) {

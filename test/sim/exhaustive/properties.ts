@@ -11,26 +11,26 @@ import type { Ballot } from '../../../kv/paxos/messages.ts';
 import type { HistoryOperation } from '../linearizable.ts';
 import type { OperationPlan, Scope } from './scenario.ts';
 import type { State } from './state.ts';
-import type { Answer, Offer, Words } from './words.ts';
+import type { Answer, Offer, InternTables } from './words.ts';
 
 export class Properties {
   readonly #variant: Scope;
-  readonly #words: Words;
+  readonly #tables: InternTables;
   readonly #verdicts: Map<string, string | null> = new Map();
 
-  constructor(variant: Scope, words: Words) {
+  constructor(variant: Scope, tables: InternTables) {
     this.#variant = variant;
-    this.#words = words;
+    this.#tables = tables;
   }
 
   /** Returns the violation, or null. The model calls this after every result and every newly chosen cell. */
-  judge(state: State): string | null {
+  check(state: State): string | null {
     const { called, answers, chosen, sent } = state;
     const forgotten = this.forgottenAt(sent);
-    const at = `${called.join()} ${answers.join()} ${state.aims.join()} ${chosen.join()} ${ballotText(forgotten)}`;
+    const at = `${called.join()} ${answers.join()} ${state.targets.join()} ${chosen.join()} ${ballotText(forgotten)}`;
     let verdict = this.#verdicts.get(at);
     if (verdict === undefined) {
-      verdict = this.#judgeAnswers(state) ?? this.#judgeChosen(state, forgotten);
+      verdict = this.#checkAnswers(state) ?? this.#checkChosen(state, forgotten);
       this.#verdicts.set(at, verdict);
     }
     return verdict;
@@ -40,20 +40,20 @@ export class Properties {
   forgottenAt(sent: readonly number[]): Ballot {
     let highest = ZERO;
     for (const request of sent) {
-      const { message } = this.#words.requests.at(request);
+      const { message } = this.#tables.requests.at(request);
       if (message.kind === 'purge' && isLower(highest, message.ballot)) highest = message.ballot;
     }
     return highest;
   }
 
   #answer(state: State, slot: number): Answer | null {
-    return this.#words.answers.at(state.answers[slot] as number);
+    return this.#tables.answers.at(state.answers[slot] as number);
   }
 
-  #judgeAnswers(state: State): string | null {
+  #checkAnswers(state: State): string | null {
     const history = this.#history(state);
     if (!isLinearizable(history)) return `the history is not linearizable:\n${describeHistory(history)}`;
-    return this.#judgeTokens(state);
+    return this.#checkTokens(state);
   }
 
   /**
@@ -66,20 +66,20 @@ export class Properties {
     let stamp = 0;
     const answer = (slot: number): void => {
       const operation = operations.get(slot);
-      const said = this.#answer(state, slot);
-      if (operation === undefined || operation.answeredAt !== Infinity || said === null) return;
+      const outcome = this.#answer(state, slot);
+      if (operation === undefined || operation.answeredAt !== Infinity || outcome === null) return;
       operation.answeredAt = ++stamp;
-      operation.result = said.result;
+      operation.result = outcome.result;
     };
     const order = state.called.map((mask, slot) => ({ mask, slot })).filter(({ mask }) => mask > 0);
     order.sort((a, b) => countBits(a.mask - 1) - countBits(b.mask - 1) || a.slot - b.slot);
     for (const { mask, slot } of order) {
       for (let other = 0; other < state.called.length; other++) if (((mask - 1) >> other) & 1) answer(other);
       const { kind } = this.#variant.operations[slot] as OperationPlan;
-      const said = this.#answer(state, slot)?.kind;
-      if (kind === 'collect' || said === 'no_quorum') continue;
-      const aim = (state.aims[slot] as number) - 1;
-      const target = aim < 0 ? -1 : this.#words.lives.at(aim).creator;
+      const outcome = this.#answer(state, slot)?.kind;
+      if (kind === 'collect' || outcome === 'no_quorum') continue;
+      const aim = (state.targets[slot] as number) - 1;
+      const target = aim < 0 ? -1 : this.#tables.lives.at(aim).creator;
       const operation = {
         id: slot,
         kind: kind === 'settle' ? ('read' as const) : kind,
@@ -96,13 +96,13 @@ export class Properties {
   }
 
   /** Checks that no operation returns an older incarnation than an operation that had ended before it was called. */
-  #judgeTokens(state: State): string | null {
+  #checkTokens(state: State): string | null {
     for (let later = 0; later < state.called.length; later++) {
       const mask = (state.called[later] as number) - 1;
-      const to = this.#answer(state, later)?.ver ?? null;
+      const to = this.#answer(state, later)?.created ?? null;
       if (mask <= 0 || to === null) continue;
       for (let earlier = 0; earlier < state.called.length; earlier++) {
-        const from = ((mask >> earlier) & 1) === 0 ? null : (this.#answer(state, earlier)?.ver ?? null);
+        const from = ((mask >> earlier) & 1) === 0 ? null : (this.#answer(state, earlier)?.created ?? null);
         if (from === null || !isLower(to, from)) continue;
         return `operation ${later} was called after ${earlier} answered, and got the older token ${ballotText(to)}`;
       }
@@ -111,16 +111,16 @@ export class Properties {
   }
 
   /** Whether a reset lies between the two offers. Even then, no operation may be applied twice. */
-  #startsAnew(earlier: Offer, later: Offer): boolean {
+  #hasResetBetween(earlier: Offer, later: Offer): boolean {
     return this.#variant.configs.some(({ resetEpoch }) => earlier.b.epoch < resetEpoch && resetEpoch <= later.b.epoch);
   }
 
-  #judgeChosen(state: State, forgotten: Ballot): string | null {
-    const chosen = state.chosen.map((id) => this.#words.offers.at(id));
+  #checkChosen(state: State, forgotten: Ballot): string | null {
+    const chosen = state.chosen.map((id) => this.#tables.offers.at(id));
     chosen.sort((a, b) => compareBallots(a.b, b.b) || Number(b.fast) - Number(a.fast));
     for (let i = 1; i < chosen.length; i++) {
       const [earlier, later] = [chosen[i - 1] as Offer, chosen[i] as Offer];
-      if (this.#startsAnew(earlier, later)) continue;
+      if (this.#hasResetBetween(earlier, later)) continue;
       const broken = describeBreak(earlier, later, forgotten);
       if (broken !== null) return broken;
     }
@@ -131,12 +131,12 @@ export class Properties {
       if (new Set(value).size !== value.length)
         return `an operation was applied twice: ${cellText(cell)} at ${ballotText(b)}`;
       for (const slot of value) {
-        const ver = lives.get(slot);
-        if (ver !== undefined && !sameBallot(ver, cell.created)) {
-          return `operation ${slot} was applied in two incarnations, ${ballotText(ver)} and ${ballotText(cell.created)}`;
+        const created = lives.get(slot);
+        if (created !== undefined && !sameBallot(created, cell.created)) {
+          return `operation ${slot} was applied in two incarnations, ${ballotText(created)} and ${ballotText(cell.created)}`;
         }
         lives.set(slot, cell.created);
-        const broken = describeUntrue(slot, this.#answer(state, slot), cell.created);
+        const broken = describeFalseAnswer(slot, this.#answer(state, slot), cell.created);
         if (broken !== null) return broken;
       }
     }
@@ -145,21 +145,21 @@ export class Properties {
 }
 
 /** Checks that the result of an operation does not deny that the operation is part of a chosen cell. */
-function describeUntrue(slot: number, answer: Answer | null, ver: Ballot): string | null {
+function describeFalseAnswer(slot: number, answer: Answer | null, created: Ballot): string | null {
   if (answer === null || answer.kind === 'unknown' || answer.kind === 'applied') return null;
   if (answer.kind === 'ok' && answer.result?.includes(slot) === true) return null;
-  return `operation ${slot} reported no effect (${answer.kind}), but it was applied in incarnation ${ballotText(ver)}`;
+  return `operation ${slot} reported no effect (${answer.kind}), but it was applied in incarnation ${ballotText(created)}`;
 }
 
 /** Checks that the later cell's history contains the earlier cell's newest change, unless a purge lies between them. */
 function describeBreak(earlier: Offer, later: Offer, forgotten: Ballot): string | null {
   const newest = historyOf(earlier.cell)[0];
   const history = historyOf(later.cell);
-  const isAnew = !earlier.cell.live && !isLower(forgotten, earlier.b);
+  const wasPurged = !earlier.cell.live && !isLower(forgotten, earlier.b);
   const shows = `chosen at ${ballotText(later.b)}: ${cellText(later.cell)}; before at ${ballotText(earlier.b)}: ${cellText(earlier.cell)}`;
   if (newest === undefined || !isLower(later.cell.historyCut, newest)) return null;
   if (history.some((h) => sameBallot(h, newest))) return null;
-  if (isAnew && history.every((h) => isLower(earlier.b, h))) return null;
+  if (wasPurged && history.every((h) => isLower(earlier.b, h))) return null;
   return `the chosen cells do not form one lineage: ${shows}`;
 }
 

@@ -18,7 +18,7 @@ import type { Prepared, Proposer, ProposerEffect } from '../../../kv/paxos/propo
 import type { Cores } from '../cores.ts';
 import type { Input, ProposalStep } from './proposal-step.ts';
 import type { OperationPlan, Scope } from './scenario.ts';
-import type { Words } from './words.ts';
+import type { InternTables } from './words.ts';
 
 const NOTHING_PREPARED = 0;
 /** The round that stands in when the plan has no more rounds. A step that draws it is discarded. */
@@ -40,7 +40,7 @@ interface Attempted {
 
 export class Proposals {
   readonly #cores: Cores;
-  readonly #words: Words;
+  readonly #tables: InternTables;
   readonly #variant: Scope;
   readonly #cells: Interner<Held> = new Interner('states of operations');
   readonly #caches: Interner<Prepared | null> = new Interner('prepared ballots');
@@ -48,10 +48,10 @@ export class Proposals {
 
   readonly #members: number;
 
-  constructor(cores: Cores, words: Words, variant: Scope, members: number) {
+  constructor(cores: Cores, tables: InternTables, variant: Scope, members: number) {
     this.#members = members;
     this.#cores = cores;
-    this.#words = words;
+    this.#tables = tables;
     this.#variant = variant;
     this.#cells.id('unstarted', () => ({ operation: null, drawn: [] }));
     this.#cells.id('ended', () => ({ operation: null, drawn: [] }));
@@ -62,7 +62,7 @@ export class Proposals {
   isUseful(core: number, marks: number, reply: number): boolean {
     const { operation } = this.#cells.at(core);
     if (operation === null) return false;
-    const m = this.#words.replies.at(reply);
+    const m = this.#tables.replies.at(reply);
     if (!sameBallot(m.ballot, operation.ballot) || m.epoch !== operation.config?.epoch) return false;
     const { phase } = operation;
     switch (m.kind) {
@@ -132,7 +132,7 @@ export class Proposals {
   }
 
   /** Returns all visible steps that timeouts and the waiting replies of each member allow. */
-  go(
+  nextSteps(
     slot: number,
     core: number,
     cache: number,
@@ -188,7 +188,7 @@ export class Proposals {
       const bit = 1 << this.#placeOf(config, member);
       for (const reply of replies) {
         if (inputs.some(([m, r]) => m === member && r === reply)) continue;
-        const { kind } = this.#words.replies.at(reply);
+        const { kind } = this.#tables.replies.at(reply);
         if (kind === 'accepted') {
           if (hasAccepted || (operation.accepted & bit) !== 0) continue;
           hasAccepted = true;
@@ -203,7 +203,7 @@ export class Proposals {
   #feed({ proposer, operation }: Attempted, [member, reply]: Input, out: ProposerEffect[]): void {
     if (member === TIMEOUT) return this.#cores.stepTime(proposer, LATER_MS, out);
     const from = this.#placeOf(operation.config as Config, member);
-    const message: RegisterReply = { ...this.#words.replies.at(reply), from };
+    const message: RegisterReply = { ...this.#tables.replies.at(reply), from };
     this.#cores.stepReply(proposer, message, 0, out);
   }
 
@@ -246,9 +246,9 @@ export class Proposals {
     let violation: string | null = null;
     let erases = -1;
     for (const effect of out) {
-      if (effect.kind === 'answer') answer = this.#words.answer(answerOf(this.#plan(slot), effect.outcome));
+      if (effect.kind === 'answer') answer = this.#tables.answer(answerOf(this.#plan(slot), effect.outcome));
       if (effect.kind !== 'send' && !(effect.kind === 'hint' && this.#keepsHint(effect.message.kind))) continue;
-      sent.push(this.#words.request(slot, effect.message));
+      sent.push(this.#tables.request(slot, effect.message));
       if (effect.message.kind !== 'accept' || !isOwn(operation)) continue;
       if (!operation.isExposed) violation = 'an operation sent its change, but may still fail with no_quorum';
       if (operation.kind === 'erase') erases = operation.tag as number;
@@ -285,7 +285,7 @@ export class Proposals {
   #create(slot: number, life: number): Operation {
     const { kind, classic, mortal, bound } = this.#plan(slot);
     const bind = mortal === true || bound === true ? { pid: null, node: `owner${slot}`, key: null, until: null } : null;
-    const ver = life < 0 ? null : this.#words.lives.at(life).ver;
+    const created = life < 0 ? null : this.#tables.lives.at(life).created;
     const settings = { startsClassic: classic === true, tag: life };
     switch (kind) {
       case 'put':
@@ -296,7 +296,7 @@ export class Proposals {
       case 'read':
         return this.#cores.createRead(KEY, settings);
       case 'erase':
-        return this.#cores.createErase(KEY, ver as Ballot, settings);
+        return this.#cores.createErase(KEY, created as Ballot, settings);
       case 'collect':
         return this.#cores.createCollect(KEY, settings);
       case 'settle':
@@ -307,7 +307,7 @@ export class Proposals {
   #proposer(slot: number, config: Config, cache: number, operation: Operation | null): Proposer {
     const limits = {
       ...PROPOSER_LIMITS,
-      forgets: this.#variant.forgets === true,
+      purges: this.#variant.forgets === true,
       deliversOnce: this.#variant.once === true,
       rereads: 0, // Repeated reads change no state, and would use up the planned rounds.
     };
@@ -363,7 +363,7 @@ export class Proposals {
       states: [],
       refused: 0,
       nackCount: 0,
-      elsewhereCount: 0,
+      unindexedCount: 0,
       accepted: 0,
       sentAtMs: 0,
       wakeAtMs: 0,

@@ -1,5 +1,5 @@
 /** The quick scenarios with one configuration, and the list of all scenarios of the exhaustive checker. */
-import { createdAndEnded, everyOrder, count, founded, history, only, op } from './builders.ts';
+import { createdAndEnded, everyOrder, count, initialConfig, history, only, op } from './builders.ts';
 import { EPOCH_SCENARIOS } from './epoch-scenarios.ts';
 import { LONG_SCENARIOS } from './long-scenarios.ts';
 import type { Scenario, Variant } from './scenario.ts';
@@ -20,7 +20,7 @@ const CREATING: readonly Scenario[] = [
         { kind: 'put', draws: 2 },
         { kind: 'put', draws: 1 },
       ],
-      { first: founded(3) },
+      { first: initialConfig(3) },
     ),
   ),
   quick(
@@ -32,7 +32,7 @@ const CREATING: readonly Scenario[] = [
           { kind: 'put', draws: 2 },
           { kind: 'put', draws: 2 },
         ],
-        { first: founded(members) },
+        { first: initialConfig(members) },
       ).map((variant) => ({ ...variant, name: `${members}-${variant.name}` })),
     ),
   ),
@@ -44,7 +44,7 @@ const CREATING: readonly Scenario[] = [
         { kind: 'put', draws: 1 },
         { kind: 'read', draws: 2 },
       ],
-      { first: founded(3) },
+      { first: initialConfig(3) },
     ),
   ),
   quick(
@@ -94,7 +94,7 @@ const CHANGING: readonly Scenario[] = [
         { kind: 'put', draws: 1 },
         { kind: 'change', draws: 2 },
       ],
-      { first: founded(3) },
+      { first: initialConfig(3) },
     ),
   ),
   quick('change-retry', 'one change with two attempts', only([op('change', 1, [1, 2, 3, 4])])),
@@ -258,7 +258,7 @@ const FORGETTING: readonly Scenario[] = [
     [1, 2].flatMap((members) =>
       only([op('put', 1, [1, 5], mortal), op('erase', 2, [3])], {
         name: String(members),
-        first: founded(members),
+        first: initialConfig(members),
         forgets: true,
         nacks: true,
         once: true,
@@ -269,7 +269,7 @@ const FORGETTING: readonly Scenario[] = [
     'four-members',
     'four members hold a tombstone and may purge it, while a put begins and a read follows',
     only([op('collect', 1, [1]), op('put', 2, [2]), op('read', 3, [3], { after: [1], classic: true })], {
-      first: founded(4),
+      first: initialConfig(4),
       forgets: true,
       prefix: [{ operation: 0, members: count(4) }],
     }),

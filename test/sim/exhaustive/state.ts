@@ -20,7 +20,7 @@ export interface MemberState {
   /** The pages that the member has read from the sources of its state transfer. */
   pages: number[];
   /** The requests that the member has received. They are tracked only with at-most-once delivery. */
-  got: number[];
+  received: number[];
 }
 
 export interface State {
@@ -30,7 +30,7 @@ export interface State {
   readonly called: number[];
   readonly answers: number[];
   /** For each erase, 1 plus the incarnation that it targets. */
-  readonly aims: number[];
+  readonly targets: number[];
   readonly cores: number[];
   /** The prepared ballot of each proposer. */
   readonly caches: number[];
@@ -50,7 +50,7 @@ export function initialState(shape: Shape, acceptors: readonly number[]): State 
   return {
     called: zeros(shape.operations),
     answers: zeros(shape.operations),
-    aims: zeros(shape.operations),
+    targets: zeros(shape.operations),
     cores: zeros(shape.operations),
     caches: zeros(shape.proposers),
     chosen: [],
@@ -63,7 +63,7 @@ export function initialState(shape: Shape, acceptors: readonly number[]): State 
       watched: [],
       observed: [],
       pages: [],
-      got: [],
+      received: [],
     })),
   };
 }
@@ -72,7 +72,7 @@ export function copyState(state: State): State {
   return {
     called: [...state.called],
     answers: [...state.answers],
-    aims: [...state.aims],
+    targets: [...state.targets],
     cores: [...state.cores],
     caches: [...state.caches],
     chosen: state.chosen,
@@ -87,9 +87,9 @@ export function copyMember(member: MemberState): MemberState {
 }
 
 export function encodeHead(state: State): string {
-  const { called, answers, aims, cores, caches, chosen, sent } = state;
+  const { called, answers, targets, cores, caches, chosen, sent } = state;
   return (
-    String.fromCharCode(...called, ...answers, ...aims, ...cores, ...caches, chosen.length, ...chosen) +
+    String.fromCharCode(...called, ...answers, ...targets, ...cores, ...caches, chosen.length, ...chosen) +
     String.fromCharCode(sent.length, ...sent)
   );
 }
@@ -101,7 +101,7 @@ export function encodeMember(m: MemberState): string {
     text +
     String.fromCharCode(m.accepted.length, ...m.accepted, m.watched.length, ...m.watched) +
     String.fromCharCode(m.observed.length, ...m.observed, m.pages.length, ...m.pages) +
-    String.fromCharCode(m.got.length, ...m.got)
+    String.fromCharCode(m.received.length, ...m.received)
   );
 }
 
@@ -122,7 +122,7 @@ export function decode(text: string, shape: Shape): Decoded {
   const { operations } = shape;
   const called = list(operations);
   const answers = list(operations);
-  const aims = list(operations);
+  const targets = list(operations);
   const cores = list(operations);
   const caches = list(shape.proposers);
   const chosen = list(next());
@@ -137,10 +137,10 @@ export function decode(text: string, shape: Shape): Decoded {
     const replies: number[][] = [];
     for (let i = 0; i < operations; i++) replies.push(list(next()));
     const [accepted, watched, observed, pages] = [list(next()), list(next()), list(next()), list(next())];
-    members.push({ acceptor, marks, replies, accepted, watched, observed, pages, got: list(next()) });
+    members.push({ acceptor, marks, replies, accepted, watched, observed, pages, received: list(next()) });
     blocks.push(text.slice(from, at));
   }
-  return { state: { called, answers, aims, cores, caches, chosen, sent, members }, head, blocks };
+  return { state: { called, answers, targets, cores, caches, chosen, sent, members }, head, blocks };
 }
 
 /**

@@ -19,8 +19,8 @@ export interface Offer {
 }
 
 /** An incarnation of the key. */
-export interface Life {
-  readonly ver: Ballot;
+export interface Incarnation {
+  readonly created: Ballot;
   /** The index of the operation that created the incarnation. */
   readonly creator: number;
 }
@@ -30,17 +30,17 @@ export interface Answer {
   /** Undefined if the outcome has no result. */
   readonly result: Value | undefined;
   /** The incarnation that the result refers to. */
-  readonly ver: Ballot | null;
+  readonly created: Ballot | null;
 }
 
 export const NO_REPLY = -1;
 
-export class Words {
+export class InternTables {
   readonly requests: Interner<Request> = new Interner('requests');
   /** `from` and `clock` are 0, because a reply is stored with its sender and the scenario defines the rounds. */
   readonly replies: Interner<RegisterReply> = new Interner('replies');
   readonly offers: Interner<Offer> = new Interner('offers');
-  readonly lives: Interner<Life> = new Interner('incarnations');
+  readonly lives: Interner<Incarnation> = new Interner('incarnations');
   /** The number 0 means that the operation has no result yet. */
   readonly answers: Interner<Answer | null> = new Interner('answers');
 
@@ -53,8 +53,8 @@ export class Words {
   }
 
   reply(message: RegisterReply): number {
-    const heard = { from: 0, clock: 0, ...(message.kind === 'nack' ? { promised: ZERO, floor: ZERO } : {}) };
-    return this.replies.id(replyText(message), () => ({ ...message, ...heard }));
+    const normalized = { from: 0, clock: 0, ...(message.kind === 'nack' ? { promised: ZERO, floor: ZERO } : {}) };
+    return this.replies.id(replyText(message), () => ({ ...message, ...normalized }));
   }
 
   offer(b: Ballot, fast: boolean, cell: Cell): number {
@@ -63,13 +63,13 @@ export class Words {
 
   life(cell: Cell): number {
     const creator = (cell.value as readonly number[])[0] as number;
-    return this.lives.id(`${ballotText(cell.created)} ${creator}`, () => ({ ver: cell.created, creator }));
+    return this.lives.id(`${ballotText(cell.created)} ${creator}`, () => ({ created: cell.created, creator }));
   }
 
   answer(answer: Answer): number {
     const result = answer.result === undefined ? '?' : answer.result === null ? '-' : `[${String(answer.result)}]`;
-    const ver = answer.ver === null ? '' : ` of ${ballotText(answer.ver)}`;
-    return this.answers.id(`${answer.kind} ${result}${ver}`, () => answer);
+    const created = answer.created === null ? '' : ` of ${ballotText(answer.created)}`;
+    return this.answers.id(`${answer.kind} ${result}${created}`, () => answer);
   }
 }
 
@@ -81,7 +81,7 @@ export function requestText(m: RegisterRequest): string {
     case 'accept':
       return `${head} ${cellText(m.cell)}${m.next === null ? '' : `, next ${ballotText(m.next)}`}`;
     case 'purge':
-      return `${head}, floor ${ballotText(m.floor)}`;
+      return `${head}, lowWater ${ballotText(m.lowWater)}`;
     case 'chosen':
       return `${head}${m.fast ? ' fast' : ''}`;
     case 'read':
@@ -93,7 +93,7 @@ export function replyText(m: RegisterReply): string {
   const head = `${m.kind} ${ballotText(m.ballot)} e${m.epoch}`;
   if (m.kind !== 'promise' && m.kind !== 'state') return head;
   const held = `${head} holding ${m.fast ? 'fast ' : ''}${ballotText(m.acceptedAt)} ${cellText(m.cell)}`;
-  const marks = `${m.chosen ? ' chosen' : ''} acceptedEpoch ${m.acceptedEpoch} floorBefore ${ballotText(m.floorBefore)}`;
+  const marks = `${m.chosen ? ' chosen' : ''} acceptedEpoch ${m.acceptedEpoch} floorBefore ${ballotText(m.lowWaterBefore)}`;
   if (m.kind === 'state') return `${held}${marks}`;
   return `${held}${marks}${m.seen === null ? '' : ` seen ${ballotText(m.seen)}`}`;
 }

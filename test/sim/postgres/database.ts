@@ -3,7 +3,7 @@
  * from most other machines. Connections also fail by themselves, before or after the commit.
  */
 import type { Connect, Connection, Exchange, Reply } from '../../../kv/backends/postgres/exchange.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { World } from '../cluster/world.ts';
 import { Tables } from './tables.ts';
 
@@ -30,7 +30,7 @@ export class SimulatedPostgres {
     this.#parameters = parameters;
   }
 
-  connectFrom(life: Life): Connect {
+  connectFrom(life: Incarnation): Connect {
     return (onNotify): Connection => {
       const listener = (prefix: string): void =>
         this.#travel(life, 'reply', () => life.do('', () => this.#listeners.has(listener) && onNotify(prefix)));
@@ -43,11 +43,11 @@ export class SimulatedPostgres {
   }
 
   /** A request is still executed after its sender has timed out or crashed. */
-  #exchange(life: Life, exchange: Exchange, own: (prefix: string) => void): Promise<Reply> {
+  #exchange(life: Incarnation, exchange: Exchange, own: (prefix: string) => void): Promise<Reply> {
     const world = this.#world;
     return new Promise((resolve, reject) => {
       const execute = (): void => {
-        if (this.#strikes(0.2)) return;
+        if (this.#shouldInject(0.2)) return;
         this.tables.commit(exchange, Math.floor((world.clockwork.epochMs + world.nowMs) * 1000));
         const notifies = exchange.batch?.notifies ?? null;
         if (notifies !== null) for (const listener of this.#listeners) if (listener !== own) listener(notifies);
@@ -59,14 +59,14 @@ export class SimulatedPostgres {
       };
       this.#travel(life, 'request', execute);
       // A reset may reach the client at any point: before the commit, after it, or long before a stalled request runs.
-      if (this.#strikes(1))
+      if (this.#shouldInject(1))
         life.after(world.random.between(0, 2 * world.parameters.latencyMs[1]), 'reset', () =>
           reject(new Error('reset')),
         );
     });
   }
 
-  #travel(life: Life, what: 'request' | 'reply', arrive: () => void): void {
+  #travel(life: Incarnation, what: 'request' | 'reply', arrive: () => void): void {
     const { network, sites, random, parameters, clockwork } = this.#world;
     const { place } = life.machine;
     const isBlocked = ({ place: other }: { place: number }): boolean =>
@@ -75,11 +75,11 @@ export class SimulatedPostgres {
       if (2 * sites.filter(isBlocked).length >= sites.length) clockwork.after(RETRANSMIT_MS, attempt);
       else arrive();
     };
-    const stallMs = this.#strikes(0.5) ? random.between(0, random.pick([50, 500, 4000])) : 0;
+    const stallMs = this.#shouldInject(0.5) ? random.between(0, random.pick([50, 500, 4000])) : 0;
     clockwork.after(stallMs + random.between(...parameters.latencyMs), attempt);
   }
 
-  #strikes(weight: number): boolean {
+  #shouldInject(weight: number): boolean {
     return (
       this.isFaulty && !this.#world.backend.isHealed && this.#world.random.chance(weight * this.#parameters.faults)
     );

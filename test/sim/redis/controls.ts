@@ -11,8 +11,8 @@ function control(name: string, rule: string, scenario: string, [module, from, to
 export const REDIS_CONTROLS: readonly ClusterControl[] = [
   control('no-transfer', 'a Redis server gets a state transfer before it votes', 'losses', [
     'transfer',
-    '[floor, ...pairs]',
-    '[floor]',
+    '[lowWater, ...pairs]',
+    '[lowWater]',
   ]),
   control('shrinks-without-transfer', 'a removal that lowers r transfers state to every Redis server', 'resizes', [
     'config',

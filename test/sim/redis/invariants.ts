@@ -110,9 +110,9 @@ export class Invariants {
     for (const [key, version] of this.acknowledged) {
       const lacking = hashes.filter((hash) => {
         const [entry, floor = ''] = [hash.get(`k${key}`), hash.get('floor')];
-        const { acceptedAt, floorBefore } = decodeEntry(entry ?? '', floor);
+        const { acceptedAt, lowWaterBefore } = decodeEntry(entry ?? '', floor);
         // Only keys that are deleted can have been purged.
-        const purged = key.startsWith('once') ? 0 : floorBefore.round;
+        const purged = key.startsWith('once') ? 0 : lowWaterBefore.round;
         return Math.max(acceptedAt.round, purged) < version;
       });
       if (lacking.length >= transferQuorum(config))

@@ -2,7 +2,7 @@
  * The network between one instance and one address, and the `redis` package on top of it. Messages keep their order
  * within a connection. Commands in flight may still arrive after the connection broke or the instance crashed.
  */
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { Value } from './lua.ts';
 import type { SimulatedRedis } from './server.ts';
 import type { Instance, RedisWorld } from './world.ts';
@@ -41,7 +41,7 @@ export class Link {
 export class Connection {
   isOpen = true;
   readonly #link: Link;
-  readonly #life: Life;
+  readonly #life: Incarnation;
   readonly #server: SimulatedRedis;
   readonly #run: string;
   readonly #lastMs = { request: 0, reply: 0 };
@@ -49,7 +49,7 @@ export class Connection {
   #subscriber: (message: string) => void = () => undefined;
   #dropsEverything = false;
 
-  constructor(link: Link, life: Life) {
+  constructor(link: Link, life: Incarnation) {
     this.#link = link;
     this.#life = life;
     this.#server = link.world.serverAt(link.address);

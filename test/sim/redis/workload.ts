@@ -1,7 +1,7 @@
 /** Reads, changes, deletions and listings on the instances. Their results must be those of linearizable registers. */
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
 import type { Versioned } from '../../../kv/backends/registers.ts';
-import type { Life } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/life.ts';
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import { History } from '../history.ts';
 import type { Value } from '../linearizable.ts';
@@ -36,7 +36,7 @@ export class Workload {
   readonly #world: RedisWorld;
   readonly #invariants: Invariants;
   readonly #history: History = new History();
-  readonly #inFlight: Set<{ readonly life: Life }> = new Set();
+  readonly #inFlight: Set<{ readonly life: Incarnation }> = new Set();
   /** The id of the call that created each key, as far as a result has shown it. */
   readonly #creators: Map<string, number> = new Map();
   #ids = 1_000_000;

@@ -2,9 +2,9 @@
 import type { BackendHost } from '../../../kv/backends/backend.ts';
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
-import { Clockwork } from '../../../kv/tools/testing/clockwork.ts';
+import { VirtualClock } from '../../../kv/tools/testing/clockwork.ts';
 import { Journal } from '../../../kv/tools/testing/journal.ts';
-import { Life, type Machine } from '../../../kv/tools/testing/life.ts';
+import { Incarnation, type Machine } from '../../../kv/tools/testing/life.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Self, System } from '../cluster/system.ts';
 import { Violation } from '../invariants.ts';
@@ -16,7 +16,7 @@ export const NAMESPACE = 'sim';
 const INSTANCES = 3;
 
 export interface Instance extends Machine {
-  life: Life | null;
+  life: Incarnation | null;
   /** Null while the instance starts or is down. */
   backend: RedisBackend | null;
   /** The link to each server, by address. */
@@ -27,7 +27,7 @@ export type ScriptListener = (name: ScriptName, instance: Instance, server: Simu
 
 export class RedisWorld {
   readonly system: System;
-  readonly clockwork: Clockwork = new Clockwork();
+  readonly clockwork: VirtualClock = new VirtualClock();
   readonly journal: Journal;
   readonly random: Random;
   readonly latencyMs: readonly [least: number, most: number];
@@ -53,7 +53,7 @@ export class RedisWorld {
     this.urls = Array.from({ length: size }, () => this.addServer());
     this.instances = Array.from({ length: INSTANCES }, (_, place) => {
       const clock = { skewMs: this.random.between(-5000, 5000), rate: 1, lateMs: 0 };
-      const disk = { folders: new Map(), fullDisk: 0, diskBackMs: 0 };
+      const disk = { directories: new Map(), fullDisk: 0, diskBackMs: 0 };
       return { name: `i${place + 1}`, place, ...clock, ...disk, life: null, backend: null, links: new Map() };
     });
     const scripts = Object.entries(system.SCRIPTS);
@@ -100,7 +100,7 @@ export class RedisWorld {
   start(instance: Instance, urls: readonly string[] = this.urls): void {
     if (instance.life !== null) return;
     const { clockwork, journal } = this;
-    const life = new Life({ machine: instance, clockwork, journal, seed: this.random.word(), saveMs: () => 0 });
+    const life = new Incarnation({ machine: instance, clockwork, journal, seed: this.random.word(), saveMs: () => 0 });
     instance.life = life;
     const createClient = ({ url }: { url: string }): Connection => new Connection(this.linkOf(instance, url), life);
     const host: BackendHost = {

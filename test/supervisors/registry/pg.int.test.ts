@@ -8,11 +8,11 @@ import { tuple } from '../../../runtime/term/tuple.ts';
 import { Pg } from '../../../supervisors/index.ts';
 import { Groups } from '../../../supervisors/registry/pg-groups.ts';
 import { freePort } from '../../kit/ports.ts';
-import { assertLinearFar } from '../linear.ts';
+import { assertLinear8x } from '../linear.ts';
 import { badarg } from '../../kit/errors.ts';
 
 const cookie = 'pg-test';
-const PATIENCE = { timeoutMs: 5000 };
+const TIMEOUT = { timeoutMs: 5000 };
 const idle = (self: Self): Promise<unknown> => self.receive(() => false);
 
 let one: LocalNode;
@@ -29,7 +29,7 @@ after(async () => {
 
 /** Receives the next notification from a group monitor. */
 async function change(self: Self): Promise<unknown> {
-  const [, what, group, pids] = (await self.receive(PATIENCE)) as readonly unknown[];
+  const [, what, group, pids] = (await self.receive(TIMEOUT)) as readonly unknown[];
   return [String(what), group, (pids as readonly Pid[]).map(String)];
 }
 
@@ -108,7 +108,7 @@ test('connected nodes share the members that joined before and after connecting,
     await assert.rejects(Pg.join('late', far as Pid, options), badarg({ condition: 'join_remote' }));
     await two.run(async (own) => {
       own.exit(far as Pid, Exit.kill);
-      await own.receive(isDown(own.monitor(far as Pid)), PATIENCE);
+      await own.receive(isDown(own.monitor(far as Pid)), TIMEOUT);
     });
     const gone = [await change(self), await change(self)];
     assert.deepEqual(new Set(gone.map((told) => (told as unknown[])[1])), new Set(['early', 'late']));
@@ -122,7 +122,7 @@ test('connected nodes share the members that joined before and after connecting,
 });
 
 test('removing repeated memberships one at a time takes linear time', () =>
-  assertLinearFar(2000, (count) =>
+  assertLinear8x(2000, (count) =>
     one.run(async (self) => {
       const groups = new Groups();
       const pairs = [self.pid, self.spawn(() => undefined)].flatMap((pid) => [0, 1].map((group) => ({ pid, group })));

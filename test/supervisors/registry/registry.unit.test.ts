@@ -12,7 +12,7 @@ import { PlacedCounter } from '../placed-counter.ts';
 const node = await LocalNode.start({ threads: 1 });
 after(() => node.stop());
 
-const PATIENCE = { timeoutMs: 5000 };
+const TIMEOUT = { timeoutMs: 5000 };
 const idle = (self: Self): Promise<unknown> => self.receive(() => false);
 
 /** Spawns a process that registers under the key, and waits until it has done so. */
@@ -22,7 +22,7 @@ async function holder(self: Self, registry: string, key: unknown, value?: unknow
     own.send(self.pid, 'registered');
     await idle(own);
   });
-  assert.equal(await self.receive(PATIENCE), 'registered');
+  assert.equal(await self.receive(TIMEOUT), 'registered');
   return pid;
 }
 
@@ -43,7 +43,7 @@ test('an entry disappears and its key becomes free as soon as its process exits'
     const first = await holder(self, 'unique2', tuple('a', 1));
     const monitor = self.monitor(first);
     self.exit(first, Exit.kill);
-    await self.receive(isDown(monitor), PATIENCE);
+    await self.receive(isDown(monitor), TIMEOUT);
     assert.deepEqual(await Registry.lookup('unique2', tuple('a', 1)), []);
     await Registry.register('unique2', tuple('a', 1), 2);
     // A late notification of the previous owner's exit must not remove the new entry.
@@ -71,7 +71,7 @@ test('duplicate keys hold any number of entries, and dispatch reaches them all',
     );
     const monitor = self.monitor(first);
     self.exit(first, Exit.kill);
-    await self.receive(isDown(monitor), PATIENCE);
+    await self.receive(isDown(monitor), TIMEOUT);
     assert.equal(await Registry.count('topics'), 3);
     await Registry.unregister('topics', 'news');
     assert.deepEqual(await Registry.keys('topics', self.pid), ['other']);
@@ -114,7 +114,7 @@ test('registered processes exit when their registry is killed', () =>
     const pid = await holder(self, 'mortal', 'key');
     const monitor = self.monitor(pid);
     self.exit(registry, Exit.kill);
-    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.killed);
+    assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, Exit.killed);
   }));
 
 test('registered processes exit when their registry is stopped', () =>
@@ -122,7 +122,7 @@ test('registered processes exit when their registry is stopped', () =>
     await Registry.startLink({ name: 'stopped', keys: 'unique' });
     const monitor = self.monitor(await holder(self, 'stopped', 'key'));
     await Registry.stop('stopped');
-    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.shutdown);
+    assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, Exit.shutdown);
   }));
 
 test('values under duplicate keys cannot be updated', () =>
@@ -157,9 +157,9 @@ test('listeners are notified when an entry is added or removed', () =>
       await Registry.register('heard', 'key', 1, { self: own });
       await idle(own);
     });
-    assert.deepEqual(await self.receive(PATIENCE), tuple(atom('register'), atom('heard'), 'key', pid, 1));
+    assert.deepEqual(await self.receive(TIMEOUT), tuple(atom('register'), atom('heard'), 'key', pid, 1));
     self.exit(pid, Exit.kill);
-    const gone = await self.receive(PATIENCE);
+    const gone = await self.receive(TIMEOUT);
     assert.deepEqual(gone, tuple(atom('unregister'), atom('heard'), 'key', pid));
     await Registry.stop('heard');
   }));
@@ -169,10 +169,10 @@ test("listeners are notified of an owner's exit even if its key is taken over be
     self.register('listener');
     const registry = await Registry.startLink({ name: 'heard', keys: 'unique', listeners: ['listener'] });
     const pid = self.spawn((own) => Registry.register('heard', 'key', 1).then(() => idle(own)));
-    await self.receive(PATIENCE);
+    await self.receive(TIMEOUT);
     self.send(registry, tuple(atom('$gen_call'), tuple(self.pid, 0), ['register', 'key', 2]));
     self.exit(pid, Exit.kill);
-    assert.deepEqual(await self.receive(PATIENCE), tuple(atom('unregister'), atom('heard'), 'key', pid));
+    assert.deepEqual(await self.receive(TIMEOUT), tuple(atom('unregister'), atom('heard'), 'key', pid));
     await Registry.stop('heard');
   }));
 
@@ -185,7 +185,7 @@ test('a registry can be used from other threads and can name servers there', () 
     assert.ok((await GenServer.whereis(name))?.equals(counter));
     assert.equal(await PlacedCounter.call(name, 'get'), 8);
     const other = await self.spawn(import.meta.resolve('../placed-tasks.js'), 'useRegistry', [self.pid], { thread: 1 });
-    assert.deepEqual(await self.receive(PATIENCE), [1, 9]);
+    assert.deepEqual(await self.receive(TIMEOUT), [1, 9]);
     assert.deepEqual(await Registry.lookup('far_registry', 'mine'), [{ pid: other, value: 7 }]);
     await PlacedCounter.stop(name);
     await Registry.stop('far_registry');

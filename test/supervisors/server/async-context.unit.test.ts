@@ -16,11 +16,11 @@ test('a server or process does not inherit the async context of its starter, and
   await request.run('other', () => Agent.update(agent, (seen) => [...seen, request.getStore()]));
   assert.deepEqual(await Agent.get(agent, (seen) => seen), [undefined, undefined]);
   const seen = await new Promise<unknown[]>((resolve) => {
-    const look = async (self: Self): Promise<void> => {
+    const observe = async (self: Self): Promise<void> => {
       await self.receive({ timeoutMs: 1, otherwise: null });
       resolve([request.getStore(), currentSelf() === self]);
     };
-    request.run('mine', () => spawn(look));
+    request.run('mine', () => spawn(observe));
   });
   assert.deepEqual(seen, [undefined, true]);
 });

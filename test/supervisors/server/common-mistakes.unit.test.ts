@@ -20,7 +20,7 @@ import * as placed from '../placed-counter.ts';
 
 const node = createTestNode();
 
-class Telling extends GenServer<Pid, never, never, unknown, Pid> {
+class Forwarder extends GenServer<Pid, never, never, unknown, Pid> {
   override init = (to: Pid): InitResult<Pid> => Next.ok(to, { continue: 'continued', timeoutMs: 1 });
   override handleContinue = (term: unknown, to: Pid): CastResult<Pid> => this.handleInfo(term, to);
   override handleInfo(message: unknown, to: Pid): CastResult<Pid> {
@@ -61,7 +61,7 @@ test('Registry itself is rejected as a via module, although Elixir uses that for
 
 test('an outcome can request both a continuation and a timeout', () =>
   node.run(async (self) => {
-    const server = await Telling.startLink(self.pid);
+    const server = await Forwarder.startLink(self.pid);
     assert.equal(await self.receive(), 'continued');
     assert.equal(await self.receive(), Exit.timeout);
     self.send(server, 'next');
@@ -106,14 +106,14 @@ test('the name of a registry is rejected where a scope or supervisor is expected
   node.run(async () => {
     await Registry.startLink({ name: 'names', keys: 'unique' });
     await Pg.startLink('groups');
-    const slips = [
+    const mistakes = [
       () => Registry.register('groups', 1),
       () => Registry.lookup('groups', 1),
       () => Pg.getMembers(1, { scope: 'names' }),
       () => Supervisor.whichChildren('names'),
       () => Supervisor.countChildren('names'),
     ];
-    for (const slip of slips) await assert.rejects(slip, { code: 'badarg' });
+    for (const mistake of mistakes) await assert.rejects(mistake, { code: 'badarg' });
   }));
 
 test('a task that exits with undefined is reported as an exit, not as a timeout', () =>
@@ -126,7 +126,7 @@ test('a task that exits with undefined is reported as an exit, not as a timeout'
 
 test('a continuation runs when timeoutMs is explicitly undefined', () =>
   node.run(async (self) => {
-    class Untimed extends Telling {
+    class Untimed extends Forwarder {
       override init = (to: Pid): InitResult<Pid> =>
         Next.ok(to, { continue: 'continued', timeoutMs: undefined as never });
     }

@@ -10,7 +10,7 @@ import type { Receiver } from '../../../runtime/process/receiver.ts';
 import { Agent, GenServer, Next, Supervisor, Task, type Call, type From } from '../../../supervisors/index.ts';
 import { replyTo } from '../../../supervisors/server/call.ts';
 import { createTestNode } from '../kit.ts';
-import { assertLinear, assertLinearFar } from '../linear.ts';
+import { assertLinear, assertLinear8x } from '../linear.ts';
 import { PlacedCounter } from '../placed-counter.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
 
@@ -34,7 +34,7 @@ class Gatherer extends GenServer<(readonly [From, number])[], Call<number, numbe
  * Runs `fn` as a socket handler would run, in a process that is waiting for any message. Resolves to the result of `fn`
  * and the messages that the pending `receive` got.
  */
-async function besideReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonly [T, unknown[]]> {
+async function duringReceive<T>(fn: (self: Self) => Promise<T>): Promise<readonly [T, unknown[]]> {
   const events = new EventEmitter();
   const got: unknown[] = [];
   void node
@@ -81,7 +81,7 @@ test('a pending call does not block a receive and keeps its timeout', () =>
   }));
 
 test('calls, starts and stops work during a pending receive, which gets none of their messages', async () => {
-  const [codes, got] = await besideReceive(async () => {
+  const [codes, got] = await duringReceive(async () => {
     const agent = await Agent.start(() => 1);
     const count = await Agent.get(agent, (state) => state);
     await Agent.stop(agent);
@@ -98,7 +98,7 @@ test('calls, starts and stops work during a pending receive, which gets none of 
 });
 
 test('multiCall, requests, tasks and module starts work during a pending receive', async () => {
-  const [results, got] = await besideReceive(async (self) => {
+  const [results, got] = await duringReceive(async (self) => {
     const server = await Gatherer.start(1, { name: 'doubles' });
     const many = () => GenServer.multiCall('doubles', 1, { nodes: [self.node, self.node] });
     const begun = [
@@ -113,7 +113,7 @@ test('multiCall, requests, tasks and module starts work during a pending receive
 });
 
 test('awaitMany, and a shutdown that returns a result, work during a pending receive', async () => {
-  const [results, got] = await besideReceive(async () => {
+  const [results, got] = await duringReceive(async () => {
     const many = await Task.awaitMany([1, 2, 3].map((n) => Task.async(() => n)));
     const slow = Task.async((own) => (own.trapExit(true), own.receive().then(() => 'partial')));
     return [many, (await Task.yield(slow, { timeoutMs: 1 })) ?? (await Task.shutdown(slow))];
@@ -126,13 +126,13 @@ test('a task that is being awaited can be shut down, even twice, and the wait re
   const cancel = async (): Promise<void> => {
     for (const wait of [(task: Task) => Task.await(task, forever), (task: Task) => Task.awaitMany([task], forever)]) {
       const task = Task.async((own) => own.receive());
-      const told = assert.rejects(wait(task), { code: 'exit', message: /shutdown/ });
-      const [first] = await Promise.all([Task.shutdown(task), Task.shutdown(task), told]);
+      const rejected = assert.rejects(wait(task), { code: 'exit', message: /shutdown/ });
+      const [first] = await Promise.all([Task.shutdown(task), Task.shutdown(task), rejected]);
       assert.equal(first, undefined);
     }
   };
   await node.run(cancel);
-  assert.deepEqual((await besideReceive(cancel))[1], []);
+  assert.deepEqual((await duringReceive(cancel))[1], []);
 });
 
 test('all waiters on a task learn its outcome, or that it was abandoned', async () => {
@@ -154,22 +154,22 @@ test('all waiters on a task learn its outcome, or that it was abandoned', async 
     for (const [expected, end] of ends)
       for (const some of waits.flatMap((one) => [[one], ...waits.map((other) => [one, other])])) {
         const task = Task.async((own) => own.receive());
-        const heard = some.map((wait) => wait(task).catch(({ why }: { why: unknown }) => why));
+        const outcomes = some.map((wait) => wait(task).catch(({ why }: { why: unknown }) => why));
         await end(task, self);
-        for (const one of heard) assert.equal(await one, expected);
+        for (const one of outcomes) assert.equal(await one, expected);
       }
     assert.deepEqual(self.processInfo().messages, []);
   };
   await node.run(tryAll);
-  assert.deepEqual((await besideReceive(tryAll))[1], []);
+  assert.deepEqual((await duringReceive(tryAll))[1], []);
 });
 
 test('when one waiter on a request times out, the others learn that it was abandoned', () =>
   node.run(async () => {
     const server = await Gatherer.startLink(9);
     const request = GenServer.sendRequest(server, 1);
-    const heard = [Infinity, 1].map((timeoutMs) => GenServer.receiveResponse(request, { timeoutMs }));
-    assert.deepEqual(await Promise.all(heard), [{ kind: 'failed', reason: atom('abandoned'), server }, undefined]);
+    const outcomes = [Infinity, 1].map((timeoutMs) => GenServer.receiveResponse(request, { timeoutMs }));
+    assert.deepEqual(await Promise.all(outcomes), [{ kind: 'failed', reason: atom('abandoned'), server }, undefined]);
   }));
 
 test('awaiting a task a second time rejects instead of hanging, and other tasks keep their results', () =>
@@ -182,7 +182,7 @@ test('awaiting a task a second time rejects instead of hanging, and other tasks 
   }));
 
 test('concurrent starts take linear time, even when they finish in reverse order', () =>
-  assertLinearFar(2000, (count) =>
+  assertLinear8x(2000, (count) =>
     node.run(async () => {
       const server = await Gatherer.startLink(count);
       const init = () => GenServer.call(server, 1, { timeoutMs: Infinity });
@@ -192,7 +192,7 @@ test('concurrent starts take linear time, even when they finish in reverse order
   ));
 
 test('awaiting a reply that a receive has already taken rejects instead of hanging', async () => {
-  const [, got] = await besideReceive(async () => {
+  const [, got] = await duringReceive(async () => {
     const request = GenServer.sendRequest(await Gatherer.start(1), 1);
     const task = Task.async(() => 1);
     await nextTurn();

@@ -22,7 +22,7 @@ const STEPS_MAX = 20_000;
 
 let [steps, hadTurn] = [0, false];
 /** Returns true until the event loop has had a turn since the first step, or until `STEPS_MAX` is reached. */
-function goesOn(): boolean {
+function shouldContinue(): boolean {
   if (steps === 0) setImmediate(() => (hadTurn = true));
   return ++steps < STEPS_MAX && !hadTurn;
 }
@@ -32,7 +32,7 @@ class Batches extends GenServer<null> {
     return Next.ok(null, { continue: 'next' });
   }
   override handleContinue(): CastResult<null> {
-    return goesOn() ? Next.noreply(null, { continue: 'next' }) : Next.noreply(null);
+    return shouldContinue() ? Next.noreply(null, { continue: 'next' }) : Next.noreply(null);
   }
 }
 
@@ -41,17 +41,17 @@ class Driven extends GenStateMachine<string, null> {
     return Transition.start('busy', null, [Action.stateTimeout(0, 'next')]);
   }
   override handleEvent(): StepResult<string, null> {
-    return Transition.keep(null, goesOn() ? [Action.stateTimeout(0, 'next')] : []);
+    return Transition.keep(null, shouldContinue() ? [Action.stateTimeout(0, 'next')] : []);
   }
 }
 
 class Entering extends GenStateMachine<string, null> {
   override init = (): MachineInit<string, null> => Transition.start('busy', null, Action.stateTimeout(Infinity, 0));
-  override handleEnter = (): EnterResult<null> => (goesOn() ? Transition.repeatAll() : Transition.keepAll());
+  override handleEnter = (): EnterResult<null> => (shouldContinue() ? Transition.repeatAll() : Transition.keepAll());
 }
 
 async function poll(ask: () => Promise<unknown>): Promise<void> {
-  while (goesOn()) await ask();
+  while (shouldContinue()) await ask();
 }
 
 const LOOPS: Record<string, () => Promise<unknown>> = {

@@ -22,7 +22,7 @@ import {
   type InitResult,
   type StartError,
 } from '../../../supervisors/index.ts';
-import { createLog, createTestNode, crashName, type Log } from '../kit.ts';
+import { createLog, createTestNode, crashMessage, type Log } from '../kit.ts';
 
 type Request =
   | 'get'
@@ -205,7 +205,7 @@ test('a callback that throws runs terminate with the old state, and the caller g
     const counter = await Counter.start({ start: 1, log });
     const error = await callErrorOf(GenServer.call(counter, 'crash'));
     assert.equal(error.code, 'exit');
-    assert.equal(crashName(error.why), 'boom');
+    assert.equal(crashMessage(error.why), 'boom');
     assert.equal(log.lines.length, 1);
     assert.match(log.lines[0] ?? '', /^terminate .* 1$/);
   }));

@@ -44,8 +44,8 @@ for (const thread of [0, 1]) {
 test('inspecting a state that cannot be sent fails without crashing the server', () =>
   node.run(async (self) => {
     const pid = await Agent.start(() => ({ socket: new Socket() }));
-    for (const look of [getState, getStatus])
-      await assert.rejects(look(pid), { code: 'not_sendable', message: /socket/ });
+    for (const inspect of [getState, getStatus])
+      await assert.rejects(inspect(pid), { code: 'not_sendable', message: /socket/ });
     await Agent.update(
       pid,
       () => Object.defineProperty({}, 'peer', { enumerable: true, get: () => assert.fail('closed') }) as never,

@@ -10,7 +10,7 @@ import { PlacedCounter } from '../placed-counter.ts';
 const A = 'a@127.0.0.1';
 const B = 'b@127.0.0.1';
 const cookie = 'servers-on-nodes';
-const PATIENCE = { timeoutMs: 60_000 };
+const TIMEOUT = { timeoutMs: 60_000 };
 
 let epmd: { readonly port: number };
 let here: LocalNode;
@@ -62,7 +62,7 @@ test('startLink starts a registered class on another node and registers its name
       return error.code === 'already_started' && counter.equals(error.pid);
     });
     self.exit(counter, Exit.kill);
-    assert.equal((await self.receive(isExit(counter), PATIENCE)).reason, Exit.killed);
+    assert.equal((await self.receive(isExit(counter), TIMEOUT)).reason, Exit.killed);
   }));
 
 test('messages sent from outside a process do not overtake a large cast to another node', async () => {
@@ -91,13 +91,13 @@ test('a supervisor restarts a remote child on its node and notices the loss of t
     const [first] = await Supervisor.whichChildren(tree);
     const monitor = self.monitor(first?.pid as Pid);
     self.exit(first?.pid as Pid, Exit.kill);
-    await self.receive(isDown(monitor), PATIENCE);
+    await self.receive(isDown(monitor), TIMEOUT);
     let [second] = await Supervisor.whichChildren(tree);
     while (second?.pid === undefined || second.pid.equals(first?.pid)) [second] = await Supervisor.whichChildren(tree);
     assert.equal(second.pid.nodeAtom, atom(B));
     assert.equal(await PlacedCounter.call(tuple(atom('supervised'), atom(B)), 'get'), 1);
     await there.stop();
     // The intensity allows one restart, so the second restart, on the lost node, exceeds it.
-    assert.equal((await self.receive(isExit(tree), PATIENCE)).reason, Exit.shutdown);
+    assert.equal((await self.receive(isExit(tree), TIMEOUT)).reason, Exit.shutdown);
     there = await startThere();
   }));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalNode } from '../../../runtime/index.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor, type InitResult } from '../../../supervisors/index.ts';
-import { memoryKept } from '../../kit/heap.ts';
+import { retainedMemory } from '../../kit/heap.ts';
 
 /** Uses its argument as the initial state and then discards it. */
 class Forgetful extends GenServer<unknown, never, never, unknown, unknown> {
@@ -18,10 +18,10 @@ class Forgetful extends GenServer<unknown, never, never, unknown, unknown> {
 const COUNT = 20;
 
 /** Starts `COUNT` servers and returns how many of their 1 MB arguments are still in memory. */
-async function keptOf(start: (bytes: Uint8Array) => Promise<unknown>): Promise<number> {
-  const before = memoryKept().arrayBuffers;
+async function countRetained(start: (bytes: Uint8Array) => Promise<unknown>): Promise<number> {
+  const before = retainedMemory().arrayBuffers;
   for (let i = 0; i < COUNT; i++) await start(new Uint8Array(1e6));
-  return Math.round((memoryKept().arrayBuffers - before) / 1e6);
+  return Math.round((retainedMemory().arrayBuffers - before) / 1e6);
 }
 
 test('start arguments and initial states are retained only for restarts', async (t) => {
@@ -31,10 +31,10 @@ test('start arguments and initial states are retained only for restarts', async 
   const dynamic = await DynamicSupervisor.startLink();
   const simple = await Supervisor.startLink({ strategy: 'simpleOneForOne', children: [Forgetful.childSpec(0, once)] });
   const kept = [
-    await keptOf((bytes) => Forgetful.start(bytes)),
-    await keptOf((bytes) => DynamicSupervisor.startChild(dynamic, Forgetful.childSpec(bytes, once))),
-    await keptOf((bytes) => Supervisor.startDynamicChild(simple, [bytes])),
-    await keptOf((bytes) => DynamicSupervisor.startChild(dynamic, Forgetful.childSpec(bytes))),
+    await countRetained((bytes) => Forgetful.start(bytes)),
+    await countRetained((bytes) => DynamicSupervisor.startChild(dynamic, Forgetful.childSpec(bytes, once))),
+    await countRetained((bytes) => Supervisor.startDynamicChild(simple, [bytes])),
+    await countRetained((bytes) => DynamicSupervisor.startChild(dynamic, Forgetful.childSpec(bytes))),
   ];
   assert.deepEqual(
     kept.map((count) => count > COUNT / 2),

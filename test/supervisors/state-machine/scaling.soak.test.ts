@@ -10,9 +10,9 @@ import {
   type MachineInit,
   type StepResult,
 } from '../../../supervisors/index.ts';
-import { heapKept } from '../../kit/heap.ts';
+import { retainedHeap } from '../../kit/heap.ts';
 import { createTestNode } from '../kit.ts';
-import { assertLinearFar } from '../linear.ts';
+import { assertLinear8x } from '../linear.ts';
 
 const node = createTestNode();
 
@@ -51,7 +51,7 @@ const many = (length: number, one: (i: number) => MachineAction): MachineAction[
   Array.from({ length }, (_, i) => one(i));
 
 test('postponed events that each insert another event are handled in linear time', () =>
-  assertLinearFar(4000, (count) =>
+  assertLinear8x(4000, (count) =>
     runUntil(count, (done) => ({
       first: [...many(count, () => Action.nextEvent({ kind: 'cast', message: 'later' })), Action.internal('go')],
       on(event, state) {
@@ -65,7 +65,7 @@ test('postponed events that each insert another event are handled in linear time
 
 for (const timeoutMs of [0, 1]) {
   test(`timeouts of ${timeoutMs} ms fire and cancel other timeouts in linear time`, () =>
-    assertLinearFar(timeoutMs === 0 ? 1000 : 4000, (count) =>
+    assertLinear8x(timeoutMs === 0 ? 1000 : 4000, (count) =>
       runUntil(count, (done) => ({
         first: [
           ...many(count, (i) => Action.timeout(['long', i], 600_000)),
@@ -83,13 +83,13 @@ for (const timeoutMs of [0, 1]) {
 }
 
 test('a state machine that loops through an async handler does not retain its past events', async () => {
-  const before = heapKept();
+  const before = retainedHeap();
   let [left, grown] = [50_000, NaN];
   await runUntil(1, (done) => ({
     first: [Action.internal(null)],
     async on() {
       if (--left > 0) return Transition.keep(null, [Action.internal(null)]);
-      grown = heapKept() - before;
+      grown = retainedHeap() - before;
       done();
       return Transition.keep(null);
     },

@@ -7,7 +7,7 @@ import { Pg, resume, suspend, Task } from '../../../supervisors/index.ts';
 import type { ProcessState } from '../../../runtime/process/process-state.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 import { createTestNode } from '../kit.ts';
-import { assertLinearFar } from '../linear.ts';
+import { assertLinear8x } from '../linear.ts';
 
 const node = createTestNode();
 
@@ -30,7 +30,7 @@ test(
 test(
   'remote monitors on names that have since been unregistered are removed in linear time',
   inProcess((self, scheduler) =>
-    assertLinearFar(4000, (count) => {
+    assertLinear8x(4000, (count) => {
       const [far, name] = [new Pid(atom('far@host'), 1, 0, 1), atom('moving')];
       const watched = Array.from({ length: count }, () => {
         const [pid, ref] = [self.spawn((own) => own.receive(), { name }), self.makeRef()];
@@ -49,7 +49,7 @@ test(
 );
 
 test('members that have just died leave a group in linear time', () =>
-  assertLinearFar(6000, (count) =>
+  assertLinear8x(6000, (count) =>
     node.run(async (self) => {
       const options = { scope: 'dying' };
       await Pg.startLink('dying');
@@ -64,7 +64,7 @@ test('members that have just died leave a group in linear time', () =>
   ));
 
 test('stream tasks that all finish just after their timeout are discarded in linear time', () =>
-  assertLinearFar(1000, (count) =>
+  assertLinear8x(1000, (count) =>
     node.run(async () => {
       const late = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 105));
       const options = { maxConcurrency: count, timeoutMs: 100, onTimeout: 'killTask' } as const;

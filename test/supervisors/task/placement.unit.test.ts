@@ -10,7 +10,7 @@ import { runPlaced } from '../../../supervisors/start/start-class.ts';
 import { runPlacedTask, runWaitingTask } from '../../../supervisors/task/task-process.ts';
 import { PlacedTasks } from '../placed-tasks.ts';
 
-const PATIENCE = { timeoutMs: 5000 };
+const TIMEOUT = { timeoutMs: 5000 };
 const MODULE = new URL('../placed-tasks.js', import.meta.url).href;
 const threadOf = (add: number): { module: string; exported: string; args: unknown[] } => ({
   module: MODULE,
@@ -45,7 +45,7 @@ test('a placed task reports its failure through its outcome and its link, and fa
         await Task.asyncPlaced({ module: MODULE, exported: 'leave', args: ['bad'] }, { self: own, thread: 1 }),
       );
     });
-    assert.equal((await self.receive(isDown(ref), PATIENCE)).reason, 'bad');
+    assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, 'bad');
     const missing = { module: MODULE, exported: 'nothing' };
     const tasks = await PlacedTasks.startLink(undefined, { thread: 2 });
     for (let i = 0; i < 20; i++) {
@@ -64,11 +64,11 @@ test('a task supervisor on another thread runs exported functions there as linke
     const failing = await TaskSupervisor.asyncNolink(tasks, { module: MODULE, exported: 'leave', args: ['bad'] });
     assert.deepEqual(await Task.yield(failing), { kind: 'exit', reason: 'bad' });
     const lingering = await TaskSupervisor.startTask(tasks, { module: MODULE, exported: 'linger', args: [self.pid] });
-    assert.ok(lingering.equals(await self.receive((message) => lingering.equals(message), PATIENCE)));
+    assert.ok(lingering.equals(await self.receive((message) => lingering.equals(message), TIMEOUT)));
     assert.deepEqual((await TaskSupervisor.children(tasks)).map(String), [String(lingering)]);
     const monitor = self.monitor(lingering);
     await TaskSupervisor.stop(tasks);
-    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, Exit.shutdown);
+    assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, Exit.shutdown);
   }));
 
 test('a task that is waiting for its owner exits with {shutdown, Reason} without running if the owner exits', () =>
@@ -77,7 +77,7 @@ test('a task that is waiting for its owner exits with {shutdown, Reason} without
     const owner = self.spawn(async (own) => own.exit(await own.receive()));
     const [, ref] = self.spawnMonitor((own) => runWaitingTask(own, owner, () => (ran = true)));
     self.send(owner, 'gone');
-    assert.deepEqual((await self.receive(isDown(ref), PATIENCE)).reason, tuple(Exit.shutdown, 'gone'));
+    assert.deepEqual((await self.receive(isDown(ref), TIMEOUT)).reason, tuple(Exit.shutdown, 'gone'));
     assert.equal(ran, false);
   }));
 
@@ -100,7 +100,7 @@ test('a supervised task exits without running if its owner exits during the star
     // Wait until the owner's request is in the supervisor's mailbox.
     while ((await self.processInfo(tasks))?.messageQueueLen === 0) await nextTurn();
     self.exit(owner, Exit.kill);
-    await self.receive(isDown(ref), PATIENCE);
+    await self.receive(isDown(ref), TIMEOUT);
     await resume(tasks);
     while (started.length === 0 || (await TaskSupervisor.children(tasks)).length > 0) await nextTurn();
     assert.deepEqual([started.length, self.isAlive(started[0] as Pid), ran], [1, false, false]);
@@ -115,15 +115,15 @@ test('ignore detaches a task, so neither its result nor its exit reaches the for
     assert.deepEqual([info.links, info.monitors], [[], []]);
     const monitor = self.monitor(task.pid);
     self.send(task.pid, 'bad');
-    assert.equal((await self.receive(isDown(monitor), PATIENCE)).reason, 'bad');
+    assert.equal((await self.receive(isDown(monitor), TIMEOUT)).reason, 'bad');
     const finishing = Task.async(async (own) => own.receive());
     Task.ignore(finishing);
     const end = self.monitor(finishing.pid);
     self.send(finishing.pid, 'a result');
-    assert.equal((await self.receive(isDown(end), PATIENCE)).reason, Exit.normal);
+    assert.equal((await self.receive(isDown(end), TIMEOUT)).reason, Exit.normal);
     assert.equal(self.processInfo().messageQueueLen, 0);
     const [, foreign] = self.spawnMonitor((own) => Task.ignore(task, { self: own }));
-    assert.notEqual((await self.receive(isDown(foreign), PATIENCE)).reason, Exit.normal, 'only the owner may ignore');
+    assert.notEqual((await self.receive(isDown(foreign), TIMEOUT)).reason, Exit.normal, 'only the owner may ignore');
   }));
 
 test('a task or server does not start if its process exits while its module is loading', async (t) => {

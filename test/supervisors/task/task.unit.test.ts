@@ -7,7 +7,7 @@ import { atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Next, Task, TaskSupervisor, type CallError, type CastResult } from '../../../supervisors/index.ts';
-import { createLog, createTestNode, crashName, type Log } from '../kit.ts';
+import { createLog, createTestNode, crashMessage, type Log } from '../kit.ts';
 
 const node = createTestNode();
 
@@ -38,11 +38,11 @@ test('a task that crashes kills its owner through the link, or makes await rejec
       throw new Error('boom');
     };
     const [, ref] = self.spawnMonitor(async () => void (await Task.await(Task.async(boom))));
-    assert.equal(crashName((await self.receive(isDown(ref), { timeoutMs: 60_000 })).reason), 'boom');
+    assert.equal(crashMessage((await self.receive(isDown(ref), { timeoutMs: 60_000 })).reason), 'boom');
     const task = Task.async(boom);
     const error = await errorOf(Task.await(task));
     assert.equal(error.code, 'exit');
-    assert.equal(crashName(error.why), 'boom');
+    assert.equal(crashMessage(error.why), 'boom');
     assert.deepEqual(error.reason, tuple(error.why, tuple(atom('Task'), atom('await'), [task.pid, 5000])));
   }));
 

@@ -7,13 +7,13 @@ type Values = readonly (number | null)[];
 
 /** The maximum number of values in a sparkline. With fewer than `SPARK_MIN` values, its left part stays empty. */
 export const SPARK_MAX = 150;
-const SPARK_LEAST = 30;
+const SPARK_MIN = 30;
 
 /** A small line chart without axes. */
 export function Spark({ values, label }: { readonly values: Values; readonly label: string }): JSX.Element {
   const [width, height] = [240, 44];
   const most = Math.max(...values.map((value) => value ?? 0), 1e-9);
-  const step = width / (Math.max(values.length, SPARK_LEAST) - 1);
+  const step = width / (Math.max(values.length, SPARK_MIN) - 1);
   // The newest value is always at the right edge.
   const from = width - (values.length - 1) * step;
   let path = '';
@@ -51,7 +51,7 @@ const HEIGHT = 150;
 const LINES_MAX = 8;
 
 /** Resolves a CSS variable in the current color scheme, because a canvas cannot use variables. */
-function colour(name: string): string {
+function resolveColor(name: string): string {
   const probe = document.createElement('i');
   probe.style.color = `var(--${name})`;
   document.body.append(probe);
@@ -75,8 +75,8 @@ export function Chart({ title, note, times, lines, show, least }: ChartProps): J
   useEffect(() => {
     const at = place.current;
     if (at === null) return undefined;
-    const axis = { stroke: () => colour('soft'), font: '11px system-ui, sans-serif', ticks: { show: false } };
-    const grid = { stroke: () => colour('line'), width: 1 };
+    const axis = { stroke: () => resolveColor('soft'), font: '11px system-ui, sans-serif', ticks: { show: false } };
+    const grid = { stroke: () => resolveColor('line'), width: 1 };
     const made = new UPlot(
       {
         width: at.clientWidth,
@@ -92,13 +92,13 @@ export function Chart({ title, note, times, lines, show, least }: ChartProps): J
           { label: 'time', value: '{HH}:{mm}:{ss}' },
           ...shown.map(({ label }, i) => ({
             label,
-            stroke: () => colour(`line-${i + 1}`),
+            stroke: () => resolveColor(`line-${i + 1}`),
             width: 1.6,
             points: { show: false },
             // While the pointer is outside of the chart, the legend shows the newest value.
             value: (self: UPlot, value: number | null, line: number, at: number | null) => {
-              const told = at === null ? self.data[line]?.at(-1) : value;
-              return told == null ? '–' : show(told);
+              const current = at === null ? self.data[line]?.at(-1) : value;
+              return current == null ? '–' : show(current);
             },
           })),
         ],

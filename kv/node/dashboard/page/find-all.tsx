@@ -1,10 +1,10 @@
 /** The search field in the header. It finds keys, locks, actors, singletons, schedules, processes and nodes by name. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ActorsAnswer, KeysAnswer, ProcessesAnswer, WorkAnswer } from '../answers.ts';
+import type { ActorsResponse, KeysResponse, ProcessesResponse, CoordinationResponse } from '../answers.ts';
 import { get } from './poll.ts';
 import { linkTo, type View } from './route.ts';
-import { useSeen } from './seen.ts';
+import { useDashboard } from './seen.ts';
 
 interface Found {
   readonly what: string;
@@ -13,10 +13,10 @@ interface Found {
 }
 
 const EACH_MAX = 5;
-const TYPING_MS = 200;
+const DEBOUNCE_MS = 200;
 
-export function FindAll(): JSX.Element {
-  const { cluster } = useSeen();
+export function Search(): JSX.Element {
+  const { cluster } = useDashboard();
   const [text, setText] = useState('');
   const [found, setFound] = useState<readonly Found[] | null>(null);
   const place = useRef<HTMLDivElement>(null);
@@ -27,10 +27,10 @@ export function FindAll(): JSX.Element {
     const ending = new AbortController();
     const timer = setTimeout(async () => {
       const named = nodes.current.filter(({ node }) => node.includes(text)).slice(0, EACH_MAX);
-      const ofNodes = named.map(({ node }) => ({ what: 'node', name: node, to: linkTo('metrics', { node }) }));
-      const others = await findAll(text, ending.signal);
-      if (!ending.signal.aborted) setFound([...ofNodes, ...others]);
-    }, TYPING_MS);
+      const nodeResults = named.map(({ node }) => ({ what: 'node', name: node, to: linkTo('metrics', { node }) }));
+      const others = await searchAll(text, ending.signal);
+      if (!ending.signal.aborted) setFound([...nodeResults, ...others]);
+    }, DEBOUNCE_MS);
     return () => (clearTimeout(timer), ending.abort());
   }, [text]);
   const close = (): void => setText('');
@@ -75,14 +75,14 @@ export function FindAll(): JSX.Element {
   );
 }
 
-async function findAll(text: string, signal: AbortSignal): Promise<readonly Found[]> {
+async function searchAll(text: string, signal: AbortSignal): Promise<readonly Found[]> {
   const find = new URLSearchParams({ find: text }).toString();
   const ask = <T,>(path: string): Promise<T | null> => get<T>(`${path}?${find}`, signal).catch(() => null);
   const [work, actors, keys, processes] = await Promise.all([
-    ask<WorkAnswer>('work'),
-    ask<ActorsAnswer>('actors'),
-    ask<KeysAnswer>('keys'),
-    ask<ProcessesAnswer>('processes'),
+    ask<CoordinationResponse>('work'),
+    ask<ActorsResponse>('actors'),
+    ask<KeysResponse>('keys'),
+    ask<ProcessesResponse>('processes'),
   ]);
   const named = (what: string, view: View, all: readonly { readonly name: string }[] = []): Found[] =>
     all.slice(0, EACH_MAX).map(({ name }) => ({ what, name, to: linkTo(view, { find: name }) }));

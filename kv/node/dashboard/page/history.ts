@@ -2,18 +2,18 @@
  * The time series of the charts. Nodes report cumulative counters, and the browser computes rates from consecutive
  * polls. Only the browser keeps this history, for 15 minutes.
  */
-import type { ClusterAnswer, NodeFigures, ObservedNode, OperationFigures } from '../answers.ts';
+import type { ClusterResponse, NodeReport, ObservedNode, OperationReport } from '../answers.ts';
 
-export const KEPT_MAX = 450;
+export const SAMPLES_MAX = 450;
 
-export interface Moment {
+export interface Sample {
   readonly atMs: number;
   /** Operations per second, by kind. Null until a node has sent two reports. */
-  readonly rates: Readonly<Record<OperationFigures['kind'], number>> | null;
+  readonly rates: Readonly<Record<OperationReport['kind'], number>> | null;
   readonly failedRate: number;
   /** The p50 and p99 latencies. Null if there were no operations. */
-  readonly halfMs: number | null;
-  readonly slowestMs: number | null;
+  readonly p50Ms: number | null;
+  readonly p99Ms: number | null;
   /** For each node, the utilization of its busiest thread, from 0 to 1. */
   readonly busy: Readonly<Record<string, number>>;
   readonly delayMs: Readonly<Record<string, number>>;
@@ -23,29 +23,29 @@ export interface Moment {
   readonly waiting: number | null;
 }
 
-type Figures = Pick<NodeFigures, 'nowAtMs' | 'threads' | 'buckets'>;
+type Counters = Pick<NodeReport, 'nowAtMs' | 'threads' | 'buckets'>;
 
 /** The difference between the last two reports of a node. */
 interface Change {
   readonly busy: number;
   readonly passedMs: number;
-  readonly operations: readonly OperationFigures[];
+  readonly operations: readonly OperationReport[];
 }
 
 interface Known {
-  readonly report: Figures;
+  readonly report: Counters;
   readonly change: Change | null;
 }
 
 const KINDS = ['put', 'read', 'change'] as const;
 
 export class History {
-  readonly moments: Moment[] = [];
+  readonly samples: Sample[] = [];
   /** The number of waiting lock requests at the last poll. */
   waiting: number | null = null;
   #known: ReadonlyMap<string, Known> = new Map();
 
-  add({ nowAtMs, nodes, boundsMs }: ClusterAnswer): void {
+  add({ nowAtMs, nodes, boundsMs }: ClusterResponse): void {
     const known = new Map<string, Known>();
     for (const { node, report, failure } of nodes) {
       const before = this.#known.get(node);
@@ -54,17 +54,17 @@ export class History {
       known.set(node, isSame ? before : { report, change: changeOf(report, before?.report) });
     }
     this.#known = known;
-    this.moments.push({ ...momentOf(nowAtMs, nodes, known, boundsMs), waiting: this.waiting });
-    if (this.moments.length > KEPT_MAX) this.moments.shift();
+    this.samples.push({ ...sampleOf(nowAtMs, nodes, known, boundsMs), waiting: this.waiting });
+    if (this.samples.length > SAMPLES_MAX) this.samples.shift();
   }
 }
 
-function momentOf(
+function sampleOf(
   atMs: number,
   nodes: readonly ObservedNode[],
   known: ReadonlyMap<string, Known>,
   boundsMs: readonly number[],
-): Omit<Moment, 'waiting'> {
+): Omit<Sample, 'waiting'> {
   const changes = [...known].flatMap(([node, { change }]) => (change === null ? [] : [[node, change] as const]));
   const rates = { put: 0, read: 0, change: 0 };
   const durations: number[] = [];
@@ -78,14 +78,14 @@ function momentOf(
   }
   const peers = nodes.flatMap(({ report, failure }) => (failure === null ? (report?.peers ?? []) : []));
   const roundTrips = peers.flatMap(({ roundTripMs }) => roundTripMs ?? []);
-  const byNode = (of: (threads: Figures['threads']) => number): Record<string, number> =>
+  const byNode = (of: (threads: Counters['threads']) => number): Record<string, number> =>
     Object.fromEntries([...known].map(([node, { report }]) => [node, of(report.threads)]));
   return {
     atMs,
     rates: changes.length === 0 ? null : rates,
     failedRate,
-    halfMs: within(durations, boundsMs, 0.5),
-    slowestMs: within(durations, boundsMs, 0.99),
+    p50Ms: quantile(durations, boundsMs, 0.5),
+    p99Ms: quantile(durations, boundsMs, 0.99),
     busy: Object.fromEntries(changes.map(([node, { busy }]) => [node, busy])),
     delayMs: byNode((threads) => Math.max(0, ...threads.map(({ loopDelayMs }) => loopDelayMs))),
     heapBytes: byNode((threads) => threads.reduce((sum, { heapUsedBytes }) => sum + heapUsedBytes, 0)),
@@ -94,13 +94,13 @@ function momentOf(
   };
 }
 
-function changeOf(now: Figures, before: Figures | undefined): Change | null {
+function changeOf(now: Counters, before: Counters | undefined): Change | null {
   const passedMs = now.nowAtMs - (before?.nowAtMs ?? now.nowAtMs);
   if (before === undefined || passedMs <= 0) return null;
   return { passedMs, busy: busiest(now, before, passedMs), operations: operationsSince(now, before) };
 }
 
-function busiest(now: Figures, before: Figures, passedMs: number): number {
+function busiest(now: Counters, before: Counters, passedMs: number): number {
   const shares = now.threads.map(({ thread, busyMs }) => {
     const former = before.threads.find((one) => one.thread === thread)?.busyMs ?? busyMs;
     return (busyMs - former) / passedMs;
@@ -109,7 +109,7 @@ function busiest(now: Figures, before: Figures, passedMs: number): number {
 }
 
 /** The operations between two reports. A counter that has decreased is skipped, because its node has restarted. */
-function operationsSince(now: Figures, before: Figures): OperationFigures[] {
+function operationsSince(now: Counters, before: Counters): OperationReport[] {
   return now.buckets.flatMap(({ bucket, operations }) => {
     const former = before.buckets.find((one) => one.bucket === bucket)?.operations;
     return KINDS.flatMap((kind) => {
@@ -124,7 +124,7 @@ function operationsSince(now: Figures, before: Figures): OperationFigures[] {
 }
 
 /** Estimates a quantile from a latency histogram by linear interpolation between its bounds. Null if it is empty. */
-export function within(durations: readonly number[], boundsMs: readonly number[], share: number): number | null {
+export function quantile(durations: readonly number[], boundsMs: readonly number[], share: number): number | null {
   const all = durations.reduce((sum, count) => sum + count, 0);
   if (all <= 0) return null;
   let left = share * all;

@@ -4,14 +4,14 @@
  */
 import { render, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { ClusterAnswer, WorkAnswer } from '../answers.ts';
-import { FindAll } from './find-all.tsx';
+import type { ClusterResponse, CoordinationResponse } from '../answers.ts';
+import { Search } from './find-all.tsx';
 import { count, shortNames } from './format.ts';
 import { History } from './history.ts';
 import { Pill } from './parts.tsx';
 import { usePolled } from './poll.ts';
 import { linkTo, useRoute, VIEWS, type Route, type View } from './route.ts';
-import { SeenProvider, type Seen } from './seen.ts';
+import { DashboardProvider, type DashboardState } from './seen.ts';
 import { ActorsView } from './views/actors.tsx';
 import { ClusterView } from './views/cluster.tsx';
 import { LocksView } from './views/locks.tsx';
@@ -20,9 +20,9 @@ import { SchedulesView } from './views/schedules.tsx';
 import { SingletonsView } from './views/singletons.tsx';
 import { StoreView } from './views/store.tsx';
 import { SupervisionView } from './views/supervision.tsx';
-import { WireView } from './views/wire.tsx';
+import { MetricsView } from './views/wire.tsx';
 
-const SHOWN: Readonly<Record<View, () => JSX.Element>> = {
+const COMPONENTS: Readonly<Record<View, () => JSX.Element>> = {
   cluster: ClusterView,
   store: StoreView,
   locks: LocksView,
@@ -31,14 +31,14 @@ const SHOWN: Readonly<Record<View, () => JSX.Element>> = {
   schedules: SchedulesView,
   supervision: SupervisionView,
   processes: ProcessesView,
-  metrics: WireView,
+  metrics: MetricsView,
 };
 
 const CLUSTER_MS = 2000;
 /** Listing locks involves all voters, so views that need only the counts in the navigation poll less often. */
-const WORK_MS = 1500;
+const COORDINATION_MS = 1500;
 const COUNTS_MS = 5000;
-const OF_WORK: readonly View[] = ['cluster', 'locks', 'singletons', 'schedules'];
+const COORDINATION_VIEWS: readonly View[] = ['cluster', 'locks', 'singletons', 'schedules'];
 
 const UNAVAILABLE_TEXT =
   'The store is unavailable. Until it is back, no lock is granted, and no singleton or job starts.';
@@ -48,14 +48,14 @@ function App(): JSX.Element {
   const { view, chosen } = route;
   const [from, setFrom] = useState('');
   const history = useMemo(() => new History(), []);
-  const polled = usePolled<ClusterAnswer>(`cluster?${new URLSearchParams({ from })}`, CLUSTER_MS, (answer) =>
+  const polled = usePolled<ClusterResponse>(`cluster?${new URLSearchParams({ from })}`, CLUSTER_MS, (answer) =>
     history.add(answer),
   );
-  const isOfWork = OF_WORK.includes(view);
-  const find = isOfWork ? (chosen['find'] ?? '') : '';
-  const work = usePolled<WorkAnswer>(
+  const isCoordinationView = COORDINATION_VIEWS.includes(view);
+  const find = isCoordinationView ? (chosen['find'] ?? '') : '';
+  const work = usePolled<CoordinationResponse>(
     `work?${new URLSearchParams({ find })}`,
-    isOfWork ? WORK_MS : COUNTS_MS,
+    isCoordinationView ? COORDINATION_MS : COUNTS_MS,
     ({ waiting }) => void (history.waiting = waiting),
   );
   useKeys();
@@ -73,10 +73,18 @@ function App(): JSX.Element {
   const problem = work.value?.problem ?? null;
   const workProblem = problem !== null && cluster.status?.hasQuorum === false ? UNAVAILABLE_TEXT : problem;
   const known = workProblem === null ? work.value : null;
-  const seen: Seen = { cluster, work: known, workProblem, moments: history.moments, chosen, short, shortAll };
-  const View = SHOWN[view];
+  const dashboard: DashboardState = {
+    cluster,
+    work: known,
+    workProblem,
+    samples: history.samples,
+    chosen,
+    short,
+    shortAll,
+  };
+  const View = COMPONENTS[view];
   return (
-    <SeenProvider value={seen}>
+    <DashboardProvider value={dashboard}>
       <a
         class="skip"
         href="#main"
@@ -91,23 +99,23 @@ function App(): JSX.Element {
         </p>
       )}
       <div class="frame">
-        <Nav route={route} seen={seen} />
+        <Nav route={route} dashboard={dashboard} />
         <main tabIndex={-1} key={view}>
           <View />
         </main>
       </div>
-    </SeenProvider>
+    </DashboardProvider>
   );
 }
 
-function quorumText({ status }: ClusterAnswer): string {
+function quorumText({ status }: ClusterResponse): string {
   if (status === null) return 'starting';
   if (status.backend !== null) return `${status.backend} ${status.hasQuorum ? 'connected' : 'unavailable'}`;
   return `${status.hasQuorum ? 'quorum' : 'no quorum'}, ${status.connected} of ${status.clusterSize}`;
 }
 
 interface HeadProps {
-  readonly cluster: ClusterAnswer;
+  readonly cluster: ClusterResponse;
   readonly short: (node: string) => string;
   readonly onFrom: (node: string) => void;
 }
@@ -115,7 +123,7 @@ interface HeadProps {
 function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   const { status, nodes, seenFrom } = cluster;
   const config = status?.configuration;
-  const isWhole = status !== null && status.connected >= status.clusterSize;
+  const isComplete = status !== null && status.connected >= status.clusterSize;
   const health = status?.hasQuorum !== true ? 'error' : 'ok';
   const spare = config == null ? 0 : config.members.filter(({ state }) => state === 'voting').length - config.quorum;
   const [members, noun] = status?.backend == null ? [config?.members.length ?? 0, 'voter'] : [nodes.length, 'instance'];
@@ -126,13 +134,13 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
         <a href={linkTo('cluster')}>quorate</a>
       </h1>
       <Pill health={health}>{quorumText(cluster)}</Pill>
-      {health === 'ok' && !isWhole && spare === 0 && <Pill health="warning">no fault tolerance</Pill>}
+      {health === 'ok' && !isComplete && spare === 0 && <Pill health="warning">no fault tolerance</Pill>}
       <span class="soft sub">
         {members} {members === 1 ? noun : `${noun}s`}
         {nodes.length > members && `, ${nodes.length - members} non-voting`}
       </span>
       <span class="grow" />
-      <FindAll />
+      <Search />
       <label class="from">
         <span class="soft">view from</span>
         <select value={seenFrom} onChange={({ currentTarget }) => onFrom(currentTarget.value)}>
@@ -148,14 +156,14 @@ function Head({ cluster, short, onFrom }: HeadProps): JSX.Element {
   );
 }
 
-function Nav({ route, seen }: { readonly route: Route; readonly seen: Seen }): JSX.Element {
+function Nav({ route, dashboard }: { readonly route: Route; readonly dashboard: DashboardState }): JSX.Element {
   const here = useRef<HTMLAnchorElement>(null);
   useEffect(() => here.current?.scrollIntoView({ block: 'nearest', inline: 'center' }), [route.view]);
   return (
     <nav aria-label="Views">
       {VIEWS.map(([view, title], i) => {
         const isHere = view === route.view;
-        const [amount, broken] = amountOf(view, seen);
+        const [amount, failing] = amountOf(view, dashboard);
         return (
           <a
             key={view}
@@ -164,8 +172,8 @@ function Nav({ route, seen }: { readonly route: Route; readonly seen: Seen }): J
             aria-current={isHere ? 'page' : undefined}
             title={`Shortcut: ${i + 1}`}
           >
-            {title} {broken > 0 && <b class="bad">{broken === amount ? broken : `${broken} failed`}</b>}
-            {broken === 0 && amount !== null && <b>{count(amount)}</b>}
+            {title} {failing > 0 && <b class="bad">{failing === amount ? failing : `${failing} failed`}</b>}
+            {failing === 0 && amount !== null && <b>{count(amount)}</b>}
           </a>
         );
       })}
@@ -177,7 +185,7 @@ const CRASHED_MS = 600_000;
 const FAILURES: readonly string[] = ['failed', 'died', 'missed'];
 
 /** The numbers beside a view in the navigation: how many items it has, and how many of them are failing. */
-function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number | null, broken: number] {
+function amountOf(view: View, { cluster, work }: DashboardState): readonly [amount: number | null, broken: number] {
   const report = cluster.nodes.flatMap(({ report: own }) => own ?? []);
   switch (view) {
     case 'cluster':
@@ -205,8 +213,8 @@ function amountOf(view: View, { cluster, work }: Seen): readonly [amount: number
         events.filter(({ kind, atMs }) => kind === 'crash' && atMs > since),
       );
       // A process that crashes repeatedly counts once.
-      const broken = new Set(crashes.map(({ subject }) => subject)).size;
-      return [broken === 0 ? null : broken, broken];
+      const failing = new Set(crashes.map(({ subject }) => subject)).size;
+      return [failing === 0 ? null : failing, failing];
     }
     case 'processes':
       return [report.flatMap(({ threads }) => threads).reduce((sum, { processes }) => sum + processes, 0), 0];

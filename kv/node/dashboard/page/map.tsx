@@ -3,10 +3,10 @@
  * square per pair of nodes.
  */
 import type { JSX } from 'preact';
-import type { ClusterAnswer, ObservedNode } from '../answers.ts';
+import type { ClusterResponse, ObservedNode } from '../answers.ts';
 import { millis } from './format.ts';
 import { linkTo } from './route.ts';
-import { roleOf, useSeen } from './seen.ts';
+import { roleOf, useDashboard } from './seen.ts';
 
 const MEMBERS_DRAWN_MAX = 7;
 const NON_VOTERS_DRAWN_MAX = 12;
@@ -15,32 +15,40 @@ const HEIGHT = 330;
 const widthNow = (): number => (innerWidth < 760 ? 380 : 640);
 
 /** The round-trip time in ms. It is Infinity above one second, null without a connection, and undefined if unknown. */
-type Reach = number | null | undefined;
+type RoundTrip = number | null | undefined;
 
 /** The mean of the round-trip times that the two nodes report for their connection. */
-function reachOf(a: ObservedNode, b: ObservedNode): Reach {
-  const said = [toward(a, b.node), toward(b, a.node)].filter((one) => one !== undefined);
-  if (said.length === 0) return a.failure === null && b.failure === null ? undefined : null;
-  const times = said.filter((one) => one !== null);
+function roundTripOf(a: ObservedNode, b: ObservedNode): RoundTrip {
+  const reported = [toward(a, b.node), toward(b, a.node)].filter((one) => one !== undefined);
+  if (reported.length === 0) return a.failure === null && b.failure === null ? undefined : null;
+  const times = reported.filter((one) => one !== null);
   return times.length === 0 ? null : times.reduce((sum, ms) => sum + ms, 0) / times.length;
 }
 
-function toward({ report, failure }: ObservedNode, node: string): Reach {
+function toward({ report, failure }: ObservedNode, node: string): RoundTrip {
   if (report === null || failure !== null) return undefined;
   const peer = report.peers.find((one) => one.node === node);
   return peer === undefined ? null : (peer.roundTripMs ?? Infinity);
 }
 
-const reachText = (reach: Reach): string =>
-  reach === null || reach === undefined ? 'not connected' : reach === Infinity ? 'over 1 s' : millis(reach);
+const roundTripText = (roundTrip: RoundTrip): string =>
+  roundTrip === null || roundTrip === undefined
+    ? 'not connected'
+    : roundTrip === Infinity
+      ? 'over 1 s'
+      : millis(roundTrip);
 
-export function ReachMap(): JSX.Element {
-  const { cluster } = useSeen();
+export function Topology(): JSX.Element {
+  const { cluster } = useDashboard();
   const voters = new Set(cluster.status?.configuration?.members.map(({ name }) => name));
   const members = cluster.nodes.filter(({ node }) => voters.has(node) || cluster.status?.backend != null);
   const nonVoters = cluster.nodes.filter((node) => !members.includes(node));
   const isSmall = members.length <= MEMBERS_DRAWN_MAX && nonVoters.length <= NON_VOTERS_DRAWN_MAX;
-  return isSmall ? <Net members={members} nonVoters={nonVoters} /> : <Grid members={members} nonVoters={nonVoters} />;
+  return isSmall ? (
+    <Graph members={members} nonVoters={nonVoters} />
+  ) : (
+    <Matrix members={members} nonVoters={nonVoters} />
+  );
 }
 
 interface Nodes {
@@ -66,20 +74,20 @@ function around(count: number, nonVoters: number, width: number): Point[] {
   });
 }
 
-function Net({ members, nonVoters }: Nodes): JSX.Element {
-  const { cluster, short } = useSeen();
+function Graph({ members, nonVoters }: Nodes): JSX.Element {
+  const { cluster, short } = useDashboard();
   const width = widthNow();
   const places = around(members.length, nonVoters.length, width);
   const pairs = members.flatMap((a, i) => members.slice(i + 1).map((b, j) => [a, b, i, i + 1 + j] as const));
   return (
     <svg class="net" viewBox={`0 0 ${width} ${HEIGHT}`} role="group" aria-label="Connections between nodes">
       {pairs.map(([a, b, i, j]) => (
-        <Way
+        <Edge
           key={`${a.node} ${b.node}`}
           from={places[i] as Point}
           to={places[j] as Point}
-          reach={reachOf(a, b)}
-          isTold={members.length <= 5}
+          roundTrip={roundTripOf(a, b)}
+          hasLabel={members.length <= 5}
         />
       ))}
       {nonVoters.map((nonVoter, i) => {
@@ -89,17 +97,17 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
           (member) =>
             nonVoter.failure === null &&
             member.failure === null &&
-            (members.length === 1 || reachOf(nonVoter, member) === null),
+            (members.length === 1 || roundTripOf(nonVoter, member) === null),
         );
         return (
           <g key={nonVoter.node}>
             {drawn.map((member) => (
-              <Way
+              <Edge
                 key={member.node}
                 from={{ x, y: 278 }}
                 to={places[members.indexOf(member)] as Point}
-                reach={reachOf(nonVoter, member)}
-                isTold={nonVoters.length <= 5}
+                roundTrip={roundTripOf(nonVoter, member)}
+                hasLabel={nonVoters.length <= 5}
               />
             ))}
             <Dot node={nonVoter} at={{ x, y: 287 }} radius={9} />
@@ -122,23 +130,23 @@ function Net({ members, nonVoters }: Nodes): JSX.Element {
 const lineOf = (from: Point, to: Point): string =>
   `M${from.x.toFixed(1)} ${from.y.toFixed(1)}L${to.x.toFixed(1)} ${to.y.toFixed(1)}`;
 
-interface WayProps {
+interface EdgeProps {
   readonly from: Point;
   readonly to: Point;
-  readonly reach: Reach;
-  readonly isTold: boolean;
+  readonly roundTrip: RoundTrip;
+  readonly hasLabel: boolean;
 }
 
-function Way({ from, to, reach, isTold }: WayProps): JSX.Element {
-  const isLost = reach === null || reach === undefined;
+function Edge({ from, to, roundTrip, hasLabel }: EdgeProps): JSX.Element {
+  const isLost = roundTrip === null || roundTrip === undefined;
   const middle = { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 };
-  const look = isLost ? 'lost' : reach > 100 ? 'warning' : 'ok';
+  const className = isLost ? 'lost' : roundTrip > 100 ? 'warning' : 'ok';
   return (
     <g>
-      <path class={`edge ${look}`} d={lineOf(from, to)} />
-      {isTold && !isLost && (
+      <path class={`edge ${className}`} d={lineOf(from, to)} />
+      {hasLabel && !isLost && (
         <text class="rtt" x={middle.x} y={middle.y + 4} text-anchor="middle">
-          {reachText(reach)}
+          {roundTripText(roundTrip)}
         </text>
       )}
     </g>
@@ -154,7 +162,7 @@ function Dot({
   readonly at: Point;
   readonly radius: number;
 }): JSX.Element {
-  const { cluster, short } = useSeen();
+  const { cluster, short } = useDashboard();
   const [role, health] = roleOf(cluster, node);
   const name = short(node.node);
   const isInside = name.length <= 5 && radius > 20;
@@ -180,8 +188,8 @@ function Dot({
 }
 
 /** Rows and columns have the same order, so a partitioned voter appears as a red cross. */
-function Grid({ members, nonVoters }: Nodes): JSX.Element {
-  const { cluster, short } = useSeen();
+function Matrix({ members, nonVoters }: Nodes): JSX.Element {
+  const { cluster, short } = useDashboard();
   const rows = [...members, ...nonVoters];
   const size = rows.length > 24 ? 11 : Math.min(22, Math.floor(360 / members.length));
   return (
@@ -217,19 +225,25 @@ function Grid({ members, nonVoters }: Nodes): JSX.Element {
 interface CellProps {
   readonly row: ObservedNode;
   readonly column: ObservedNode;
-  readonly cluster: ClusterAnswer;
+  readonly cluster: ClusterResponse;
   readonly size: number;
 }
 
 function Cell({ row, column, cluster, size }: CellProps): JSX.Element {
   if (row === column) return <td class="self" />;
-  const reach = reachOf(row, column);
-  const isGone = [row, column].some((one) => roleOf(cluster, one)[0] === 'down');
-  const look = reach === null || reach === undefined ? (isGone ? 'down' : 'lost') : reach > 100 ? 'warning' : 'ok';
-  const text = `${row.node} and ${column.node}: ${reachText(reach)}`;
+  const roundTrip = roundTripOf(row, column);
+  const isDown = [row, column].some((one) => roleOf(cluster, one)[0] === 'down');
+  const className =
+    roundTrip === null || roundTrip === undefined ? (isDown ? 'down' : 'lost') : roundTrip > 100 ? 'warning' : 'ok';
+  const text = `${row.node} and ${column.node}: ${roundTripText(roundTrip)}`;
   return (
     <td>
-      <i class={`square ${look}`} style={{ width: `${size}px`, height: `${size}px` }} title={text} aria-label={text} />
+      <i
+        class={`square ${className}`}
+        style={{ width: `${size}px`, height: `${size}px` }}
+        title={text}
+        aria-label={text}
+      />
     </td>
   );
 }

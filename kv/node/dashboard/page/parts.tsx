@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Action } from '../answers.ts';
 import { act } from './poll.ts';
 import { linkTo, replaceRoute, type View } from './route.ts';
-import { useSeen, type Health } from './seen.ts';
+import { useDashboard, type Health } from './seen.ts';
 
 interface CardProps {
   readonly title: string;
@@ -47,13 +47,13 @@ export function Empty({ children }: { readonly children: ComponentChildren }): J
 }
 
 /** Replaces a view while its data cannot be read. An empty list would wrongly suggest that there are no items. */
-export function Unknown({ title }: { readonly title: string }): JSX.Element {
-  const { workProblem } = useSeen();
+export function Unavailable({ title }: { readonly title: string }): JSX.Element {
+  const { workProblem } = useDashboard();
   return <Card title={title}>{workProblem !== null && <p class="bad">{workProblem}</p>}</Card>;
 }
 
 export function NodeLink({ node }: { readonly node: string }): JSX.Element {
-  const { short } = useSeen();
+  const { short } = useDashboard();
   return (
     <a class="node" href={linkTo('metrics', { node })} title={node}>
       {short(node)}
@@ -65,7 +65,7 @@ export interface Column<T> {
   readonly title: string;
   readonly cell: (row: T) => ComponentChildren;
   /** CSS classes. `right` aligns numbers, and `wide` hides the column on narrow screens. */
-  readonly look?: string;
+  readonly className?: string;
 }
 
 interface TableProps<T> {
@@ -81,8 +81,8 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
       <table>
         <thead>
           <tr>
-            {columns.map(({ title, look }) => (
-              <th key={title} class={look} scope="col">
+            {columns.map(({ title, className }) => (
+              <th key={title} class={className} scope="col">
                 {title}
               </th>
             ))}
@@ -91,8 +91,8 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
         <tbody>
           {rows.map((row) => (
             <tr key={keyOf(row)} class={keyOf(row) === chosen ? 'chosen' : ''}>
-              {columns.map(({ title, look, cell }) => (
-                <td key={title} class={look}>
+              {columns.map(({ title, className, cell }) => (
+                <td key={title} class={className}>
                   {cell(row)}
                 </td>
               ))}
@@ -105,8 +105,8 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
 }
 
 /** A field that filters a list. The search term is stored in the URL. */
-export function Find({ view, what }: { readonly view: View; readonly what: string }): JSX.Element {
-  const { chosen } = useSeen();
+export function Filter({ view, what }: { readonly view: View; readonly what: string }): JSX.Element {
+  const { chosen } = useDashboard();
   const timer = useRef(0);
   const onInput = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
     clearTimeout(timer.current);
@@ -125,34 +125,34 @@ export function Find({ view, what }: { readonly view: View; readonly what: strin
   );
 }
 
-interface DoProps {
+interface ActionButtonProps {
   readonly action: Action;
   readonly label: string;
   /** A warning about the consequences. If it is set, the action needs a second click. */
-  readonly sure?: string;
+  readonly warning?: string;
 }
 
 /** A button that runs an action and then shows its result. It is hidden on a read-only dashboard. */
-export function Do({ action, label, sure }: DoProps): JSX.Element | null {
-  const { cluster } = useSeen();
+export function ActionButton({ action, label, warning }: ActionButtonProps): JSX.Element | null {
+  const { cluster } = useDashboard();
   const [phase, setPhase] = useState<'idle' | 'sure' | 'busy'>('idle');
-  const [said, setSaid] = useState<{ readonly ok: boolean; readonly text: string } | null>(null);
+  const [result, setResult] = useState<{ readonly ok: boolean; readonly text: string } | null>(null);
   useEffect(() => {
-    if (phase !== 'sure' && said === null) return undefined;
-    const timer = setTimeout(() => (setPhase('idle'), setSaid(null)), 5000);
+    if (phase !== 'sure' && result === null) return undefined;
+    const timer = setTimeout(() => (setPhase('idle'), setResult(null)), 5000);
     return () => clearTimeout(timer);
-  }, [phase, said]);
+  }, [phase, result]);
   if (!cluster.mayAct) return null;
   const onClick = async (): Promise<void> => {
-    if (sure !== undefined && phase === 'idle') return setPhase('sure');
+    if (warning !== undefined && phase === 'idle') return setPhase('sure');
     setPhase('busy');
-    setSaid(await act(action));
+    setResult(await act(action));
     setPhase('idle');
   };
-  if (said !== null)
+  if (result !== null)
     return (
-      <span role="status" class={said.ok ? 'soft' : 'bad'}>
-        {said.text}
+      <span role="status" class={result.ok ? 'soft' : 'bad'}>
+        {result.text}
       </span>
     );
   return (
@@ -161,7 +161,7 @@ export function Do({ action, label, sure }: DoProps): JSX.Element | null {
       class={phase === 'sure' ? 'sure' : ''}
       disabled={phase === 'busy'}
       onClick={onClick}
-      title={sure}
+      title={warning}
     >
       {phase === 'sure' ? `Confirm ${label.toLowerCase()}` : phase === 'busy' ? 'Working …' : label}
     </button>
@@ -185,7 +185,13 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
 }
 
 /** A note below a truncated list. */
-export function Cut({ total, shown }: { readonly total: number; readonly shown: number }): JSX.Element | null {
+export function TruncationNote({
+  total,
+  shown,
+}: {
+  readonly total: number;
+  readonly shown: number;
+}): JSX.Element | null {
   if (shown >= total) return null;
   return (
     <p class="soft cut">

@@ -1,6 +1,6 @@
 /** The client of the JSON API. It polls only while the browser tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionAnswer } from '../answers.ts';
+import type { Action, ActionResponse } from '../answers.ts';
 
 export interface Polled<T> {
   /** The last successful response. It is kept while later requests fail. */
@@ -9,13 +9,13 @@ export interface Polled<T> {
   readonly problem: string | null;
 }
 
-const ANSWER_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 
 /** Polls `path` unless it is null. After the path changes, the old value remains until the first new response. */
 export function usePolled<T>(path: string | null, everyMs: number, onValue?: (value: T) => void): Polled<T> {
   const [polled, setPolled] = useState<Polled<T>>({ value: null, problem: null });
-  const told = useRef(onValue);
-  told.current = onValue;
+  const callback = useRef(onValue);
+  callback.current = onValue;
   useEffect(() => {
     if (path === null) return undefined;
     const ending = new AbortController();
@@ -26,7 +26,7 @@ export function usePolled<T>(path: string | null, everyMs: number, onValue?: (va
       try {
         const value = await get<T>(path, ending.signal);
         if (ending.signal.aborted) return;
-        told.current?.(value);
+        callback.current?.(value);
         setPolled({ value, problem: null });
       } catch (error) {
         if (ending.signal.aborted) return;
@@ -49,18 +49,18 @@ export function usePolled<T>(path: string | null, everyMs: number, onValue?: (va
 
 /** Fetches JSON from the API. Rejects with an error whose message can be displayed. */
 export async function get<T>(path: string, signal: AbortSignal): Promise<T> {
-  const response = await fetch(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS)]) });
+  const response = await fetch(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) });
   if (!response.ok) throw new Error((await response.text()).trim());
   return (await response.json()) as T;
 }
 
 /** Runs an action. A failure is returned as a result instead of a rejection. */
-export async function act(action: Action): Promise<ActionAnswer> {
+export async function act(action: Action): Promise<ActionResponse> {
   try {
     const headers = { 'content-type': 'application/json' };
     const response = await fetch('do', { method: 'POST', headers, body: JSON.stringify(action) });
     if (!response.ok) return { ok: false, text: (await response.text()).trim() };
-    return (await response.json()) as ActionAnswer;
+    return (await response.json()) as ActionResponse;
   } catch (error) {
     return { ok: false, text: (error as Error).message };
   }

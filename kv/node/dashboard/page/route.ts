@@ -14,14 +14,14 @@ export const VIEWS = [
 ] as const;
 
 export type View = (typeof VIEWS)[number][0];
-export type Chosen = Readonly<Record<string, string>>;
+export type Params = Readonly<Record<string, string>>;
 
 export interface Route {
   readonly view: View;
-  readonly chosen: Chosen;
+  readonly chosen: Params;
 }
 
-export function linkTo(view: View, chosen: Chosen = {}): string {
+export function linkTo(view: View, chosen: Params = {}): string {
   const filled = Object.entries(chosen).filter(([, value]) => value !== '');
   return filled.length === 0 ? `#${view}` : `#${view}?${new URLSearchParams(filled).toString()}`;
 }
@@ -43,7 +43,7 @@ export function useRoute(): Route {
 }
 
 /** Navigates without adding a history entry, so that the Back button does not replay the typing in a search field. */
-export function replaceRoute(view: View, chosen: Chosen): void {
+export function replaceRoute(view: View, chosen: Params): void {
   history.replaceState(null, '', linkTo(view, chosen));
   dispatchEvent(new HashChangeEvent('hashchange'));
 }

@@ -1,35 +1,35 @@
 /** The state that all views share: the latest poll results, the route's parameters and the short names of the nodes. */
 import { createContext, type Provider } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { ClusterAnswer, ObservedNode, WorkAnswer } from '../answers.ts';
-import type { Moment } from './history.ts';
-import type { Chosen } from './route.ts';
+import type { ClusterResponse, ObservedNode, CoordinationResponse } from '../answers.ts';
+import type { Sample } from './history.ts';
+import type { Params } from './route.ts';
 
-export interface Seen {
-  readonly cluster: ClusterAnswer;
+export interface DashboardState {
+  readonly cluster: ClusterResponse;
   /** Null before the first response, and while the data cannot be read. */
-  readonly work: WorkAnswer | null;
+  readonly work: CoordinationResponse | null;
   /** The reason why the locks, singletons and schedules cannot be read. */
   readonly workProblem: string | null;
-  readonly moments: readonly Moment[];
-  readonly chosen: Chosen;
+  readonly samples: readonly Sample[];
+  readonly chosen: Params;
   /** Returns the short name of a node. */
   readonly short: (node: string) => string;
   /** Replaces all node names in a message with their short names. */
   readonly shortAll: (text: string) => string;
 }
 
-const SeenContext = createContext<Seen | null>(null);
-export const SeenProvider: Provider<Seen | null> = SeenContext.Provider;
+const DashboardContext = createContext<DashboardState | null>(null);
+export const DashboardProvider: Provider<DashboardState | null> = DashboardContext.Provider;
 
-export function useSeen(): Seen {
-  return useContext(SeenContext) as Seen;
+export function useDashboard(): DashboardState {
+  return useContext(DashboardContext) as DashboardState;
 }
 
 export type Health = 'ok' | 'warning' | 'error' | 'none';
 
 /** The label for the role or state of a node, and the severity that selects its color. */
-export function roleOf({ status }: ClusterAnswer, { node, failure }: ObservedNode): readonly [string, Health] {
+export function roleOf({ status }: ClusterResponse, { node, failure }: ObservedNode): readonly [string, Health] {
   // In Postgres and Redis mode, a node is listed because it has a lease. It may run without accepting connections.
   if (status?.backend != null && failure !== 'timeout')
     return failure === null ? ['running', 'ok'] : ['not connected', 'none'];

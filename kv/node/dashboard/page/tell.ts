@@ -2,9 +2,9 @@
  * Merges the event logs of all nodes into one list. An event that repeats, or that several nodes report, becomes one
  * entry.
  */
-import type { Happening, ObservedNode } from '../answers.ts';
+import type { NodeEvent, ObservedNode } from '../answers.ts';
 
-export interface Told extends Happening {
+export interface MergedEvent extends NodeEvent {
   /** The node that reported the displayed occurrence. */
   readonly node: string;
   /** The number of occurrences. */
@@ -15,12 +15,16 @@ export interface Told extends Happening {
 const SAME_MS = 10_000;
 
 /** The newest entry comes first. With `kind`, only events of that kind are returned. */
-export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Happening['kind']): readonly Told[] {
+export function mergeEvents(
+  nodes: readonly ObservedNode[],
+  most: number,
+  kind?: NodeEvent['kind'],
+): readonly MergedEvent[] {
   const all = nodes
-    .flatMap(({ node, report }) => (report?.events ?? []).map((one): Told => ({ ...one, node, times: 1 })))
+    .flatMap(({ node, report }) => (report?.events ?? []).map((one): MergedEvent => ({ ...one, node, times: 1 })))
     .sort((a, b) => b.atMs - a.atMs)
     .filter((one, _i, every) => (kind === undefined ? !isRedundant(one, every) : one.kind === kind));
-  const groups: [Told, ...Told[]][] = [];
+  const groups: [MergedEvent, ...MergedEvent[]][] = [];
   for (const one of all) {
     const group = groups.find(([newest]) => isSame(one, newest));
     if (group === undefined) groups.push([one]);
@@ -30,17 +34,20 @@ export function tellAll(nodes: readonly ObservedNode[], most: number, kind?: Hap
 }
 
 /** A group is shown as its newest event. A group of stalls keeps that time, but describes the longest stall. */
-function summarize(group: readonly [Told, ...Told[]]): Told {
+function summarize(group: readonly [MergedEvent, ...MergedEvent[]]): MergedEvent {
   const [newest] = group;
   const worst = group.reduce((a, b) => ((b.durationMs ?? 0) > (a.durationMs ?? 0) ? b : a));
-  const counted = isOfAll(newest) ? group.filter(({ node }) => node === newest.node) : group;
+  const counted = isClusterWide(newest) ? group.filter(({ node }) => node === newest.node) : group;
   return { ...worst, atMs: newest.atMs, times: counted.length };
 }
 
 const AFTER_MS = 1000;
 
 /** The start of a stall is redundant after its end, and a supervisor's report of an exit beside the crash report. */
-function isRedundant({ kind, node, subject, atMs, text, durationMs }: Told, all: readonly Told[]): boolean {
+function isRedundant(
+  { kind, node, subject, atMs, text, durationMs }: MergedEvent,
+  all: readonly MergedEvent[],
+): boolean {
   if (kind === 'stall' && durationMs === null)
     return all.some(
       (one) => one.node === node && one.subject === subject && one.durationMs !== null && one.atMs >= atMs,
@@ -55,12 +62,12 @@ function isRedundant({ kind, node, subject, atMs, text, durationMs }: Told, all:
 }
 
 /** Several nodes report the same occurrence of these events, so only the reports of one node are counted. */
-const isOfAll = ({ kind }: Told): boolean => kind === 'up' || kind === 'down' || kind === 'log';
+const isClusterWide = ({ kind }: MergedEvent): boolean => kind === 'up' || kind === 'down' || kind === 'log';
 
-function isSame(one: Told, other: Told): boolean {
+function isSame(one: MergedEvent, other: MergedEvent): boolean {
   if (one.kind !== other.kind || one.subject !== other.subject || one.child !== other.child) return false;
   if ((one.durationMs === null) !== (other.durationMs === null)) return false;
   if (one.kind === 'stall') return one.node === other.node || Math.abs(one.atMs - other.atMs) < SAME_MS;
   if (one.kind !== 'up' && one.kind !== 'down' && one.text !== other.text) return false;
-  return !isOfAll(one) || Math.abs(one.atMs - other.atMs) < SAME_MS;
+  return !isClusterWide(one) || Math.abs(one.atMs - other.atMs) < SAME_MS;
 }

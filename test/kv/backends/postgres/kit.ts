@@ -18,7 +18,7 @@ export interface TestClient {
 
 export async function openClient(port: number, namespace: string): Promise<TestClient> {
   const link = await Link.open(Math.random);
-  link.leadTo(port);
+  link.setTarget(port);
   const [exchanges, events]: [Exchange[], string[]] = [[], []];
   const connect: Connect = (onNotify) => {
     const connection = new PgConnection(pg as unknown as PgModule, urlAt(link.port), namespace, onNotify);

@@ -19,7 +19,7 @@ import { until } from '../../../kit/wait.ts';
 const skip = skipWithoutRedis();
 const HASH = 'quorate:test';
 const RESIZE_MS = 60_000;
-const PATIENT = { timeoutMs: 60_000 };
+const LONG_TIMEOUT = { timeoutMs: 60_000 };
 const increment = (current: Versioned | null): number => ((current?.value as number | undefined) ?? 0) + 1;
 
 type Three = [RedisServerProgram, RedisServerProgram, RedisServerProgram];
@@ -27,12 +27,12 @@ type Three = [RedisServerProgram, RedisServerProgram, RedisServerProgram];
 async function startStore(t: TestContext, program?: string) {
   const servers = (await startServers(t, 3, program)) as Three;
   const instance = await openInstance(t, urlsOf(servers));
-  await instance.backend.change('key', () => 'first', PATIENT);
+  await instance.backend.change('key', () => 'first', LONG_TIMEOUT);
   return { servers, ...instance };
 }
 
 async function valueOf(backend: RedisBackend, key = 'key'): Promise<unknown> {
-  return (await backend.read(key, PATIENT))?.value;
+  return (await backend.read(key, LONG_TIMEOUT))?.value;
 }
 
 async function countKeys(backend: RedisBackend, prefix: string): Promise<number> {
@@ -91,7 +91,7 @@ test('the ACL in the guide is enough, and passwords are neither stored nor repor
   const urls = urlsOf(servers).map((url) => url.replace('//', '//app:p%40ss@'));
   for (const client of ['redis', 'ioredis'] as const) {
     const { backend } = await openInstance(t, urls.slice(0, 3), { client });
-    await backend.change('key', increment, PATIENT);
+    await backend.change('key', increment, LONG_TIMEOUT);
     await backend.addServer(servers[3]?.url ?? '', RESIZE_MS);
     await assert.rejects(backend.addServer('redis://app:other@host', RESIZE_MS), { code: 'badarg' });
     const refused = await openInstance(
@@ -110,7 +110,7 @@ test('operations wait for a quorum, and continue after all servers have restarte
   const hints: (ChangeHint | null)[] = [];
   backend.onChange('', (hint) => hints.push(hint));
   await servers[0].kill();
-  await backend.change('key', () => 'second', PATIENT);
+  await backend.change('key', () => 'second', LONG_TIMEOUT);
   await until(() => reported.warnings.some((warning) => warning.includes(servers[0].url)), 'a warning');
 
   await Promise.all(servers.map((server) => server.kill()));
@@ -149,7 +149,7 @@ for (const [name, program, skipped] of [
   test(`an emptied ${name} server gets all data back, including large values`, { skip: skipped }, async (t) => {
     const { servers, backend } = await startStore(t, program);
     const values = Array.from({ length: 1500 }, (_, i) => (i < 6 ? String(i).repeat(600_000) : i));
-    await Promise.all(values.map((value, i) => backend.change(`many${i}`, () => value, PATIENT)));
+    await Promise.all(values.map((value, i) => backend.change(`many${i}`, () => value, LONG_TIMEOUT)));
     // In the end, every server has only what was copied to it.
     for (const [i, server] of servers.entries()) {
       const admin = await server.connect();
@@ -182,7 +182,7 @@ test('servers that are out of memory cause an outage until they have memory agai
   const { servers, backend } = await startStore(t);
   const admins = await Promise.all(servers.map((server) => server.connect()));
   for (const admin of admins) await admin.configSet('maxmemory', '1');
-  const waiting = backend.change('count', increment, PATIENT);
+  const waiting = backend.change('count', increment, LONG_TIMEOUT);
   await until(() => backend.outage?.includes('OOM') === true, 'the outage to be explained');
   for (const admin of admins) await admin.configSet('maxmemory', '0');
   assert.equal((await waiting).current?.value, 1);
@@ -221,7 +221,7 @@ test('servers are added and removed under load, and the count is exact', { skip 
   const other = (await openInstance(t, urlsOf(servers), { client: 'ioredis' })).backend;
   let [acknowledged, isRunning] = [0, true];
   const writers = [backend, other].map(async (writer) => {
-    for (; isRunning; acknowledged++) await writer.change('count', increment, PATIENT);
+    for (; isRunning; acknowledged++) await writer.change('count', increment, LONG_TIMEOUT);
   });
   t.after(() => (isRunning = false));
   const step = async (change: Promise<void>, expected: readonly RedisServerProgram[]): Promise<void> => {

@@ -6,7 +6,7 @@ import { encodeEpoch } from '../../../../kv/backends/redis/encoding.ts';
 import { decodeReply, encodeRequest } from '../../../../kv/backends/redis/outbox.ts';
 import { SCRIPTS, type ScriptName } from '../../../../kv/backends/redis/scripts.ts';
 import { createAcceptor, stepAcceptor, type AcceptorEffect } from '../../../../kv/paxos/acceptor.ts';
-import { floorAbove } from '../../../../kv/paxos/ballot.ts';
+import { lowWaterAbove } from '../../../../kv/paxos/ballot.ts';
 import { makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../../../kv/paxos/messages.ts';
 import { adopt } from '../../../../kv/paxos/transfer.ts';
@@ -55,18 +55,18 @@ function createRequest(random: Random, epoch: number, known: Ballot[]): Register
     case 8:
       return { ...head, kind: 'chosen', fast: false };
     default:
-      return { ...head, kind: 'purge', floor: floorAbove(ballot) };
+      return { ...head, kind: 'purge', lowWater: lowWaterAbove(ballot) };
   }
 }
 
 test('the Lua acceptor on Redis replies as the TypeScript acceptor does', { skip: skipWithoutRedis() }, (t) =>
-  stepBeside(t),
+  compareWithAcceptor(t),
 );
 test('the Lua acceptor on Valkey replies as the TypeScript acceptor does', { skip: skipWithoutValkey() }, (t) =>
-  stepBeside(t, VALKEY),
+  compareWithAcceptor(t, VALKEY),
 );
 
-async function stepBeside(t: TestContext, name?: string): Promise<void> {
+async function compareWithAcceptor(t: TestContext, name?: string): Promise<void> {
   const client = await (await RedisServerProgram.start(t, ['--appendonly', 'no'], name)).connect();
   const run = <T>(script: ScriptName, ...args: string[]): Promise<T> =>
     client.sendCommand(['EVAL', SCRIPTS[script].text, '1', 'hash', ...args]);

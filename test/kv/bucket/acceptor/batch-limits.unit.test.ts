@@ -64,7 +64,7 @@ test('a proposer splits its hints into batches so that the acceptor skips none',
     const config: Partial<Config> = { cluster: 'c', epoch: 1, members: [{ name: 'n2@h', id: 'r2' }] };
     const batches = new Batches({ bucket: 'b', env }, self, config as Config, 1);
     for (let i = 0; i < 1000; i++) batches.add(1, hint);
-    batches.post();
+    batches.flush();
     const sent = send.mock.calls.map((call) => readRequestTerm(call.arguments[1]) as RequestBatch);
     assert.equal(sent.flatMap(kindsTaken).length, 1000);
     return Promise.resolve();

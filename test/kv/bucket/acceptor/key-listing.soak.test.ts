@@ -5,23 +5,23 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { AcceptorServer } from '../../../../kv/bucket/acceptor/acceptor-server.ts';
-import { settleDisputes, type Newest } from '../../../../kv/bucket/disputes.ts';
-import { Feed, Learned } from '../../../../kv/bucket/learner/learner.ts';
-import { isDisputed, Lister, PART_MS, readPart, writePart } from '../../../../kv/bucket/listing.ts';
+import { settleDisputes, type NewestCells } from '../../../../kv/bucket/disputes.ts';
+import { Feed, Learner } from '../../../../kv/bucket/learner/learner.ts';
+import { isDisputed, Lister, PAGE_TIMEOUT_MS, readKeysPage, writeKeysPage } from '../../../../kv/bucket/listing.ts';
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
-import { Prefixes, selectsOf, type Selector } from '../../../../kv/common/selector.ts';
+import { PrefixIndex, selectsOf, type Selector } from '../../../../kv/common/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';
-import { presentScheduler } from '../../../../kv/common/scheduler.ts';
+import { currentScheduler } from '../../../../kv/common/scheduler.ts';
 import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { CONCURRENT_LISTINGS_MAX } from '../../../../kv/bucket/collect-keys.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
-import { assertLinearFar } from '../../../supervisors/linear.ts';
+import { assertLinear8x } from '../../../supervisors/linear.ts';
 import { configOf } from '../../paxos/small-cluster.ts';
-import { PATIENT, withInside } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
 import { SlowWorld } from '../../kit/slow-world.ts';
 
 /** Requests a part for every prefix before the first part is ready. Gathering one part takes `gatherMs`. */
@@ -34,13 +34,13 @@ async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gath
     nowMs += gatherMs;
     return { next: 1, entries: [] };
   });
-  await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => (counts.answered += 1))));
+  await Promise.all(prefixes.map((prefix) => lister.request(0, prefix, () => (counts.answered += 1))));
   return counts;
 }
 
 test('a part of a listing is gathered once for all waiting callers, and not for callers that have timed out', async () => {
   assert.deepEqual(await askAll(Array(1000).fill('m')), { gathered: 2, answered: 1000 });
-  assert.deepEqual(await askAll(Array(1000).fill('m'), PART_MS), { gathered: 1, answered: 1 });
+  assert.deepEqual(await askAll(Array(1000).fill('m'), PAGE_TIMEOUT_MS), { gathered: 1, answered: 1 });
 });
 
 test('the memory used by waiting listing requests is bounded', async () => {
@@ -66,15 +66,15 @@ test('concurrent listings of many prefixes return the same keys as separate list
     fc.asyncProperty(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), async (some, starts) => {
       const keys = [...new Set(some.map(encoded))];
       const lister = new Lister(realEnv, () => Promise.resolve({ next: 1, entries: keys.map(entryOf) }));
-      const index = new Prefixes<Selector>();
+      const index = new PrefixIndex<Selector>();
       const selectors = starts.map((start) => ({ kind: 'prefix', prefix: encoded(start) }) as const);
       for (const selector of selectors) index.add(selector, selector);
       const listed = await Promise.all(
-        selectors.map(({ prefix }) => new Promise<Uint8Array>((resolve) => void lister.ask(0, prefix, resolve))),
+        selectors.map(({ prefix }) => new Promise<Uint8Array>((resolve) => void lister.request(0, prefix, resolve))),
       );
       for (const [i, selector] of selectors.entries()) {
         const meant = keys.filter(selectsOf(selector));
-        assert.deepEqual(new Set(readPart(listed[i]).entries.map(([key]) => key)), new Set(meant));
+        assert.deepEqual(new Set(readKeysPage(listed[i]).entries.map(([key]) => key)), new Set(meant));
         assert.ok(meant.every((key) => [...index.candidates(key)].includes(selector)));
         index.delete(selector, selector);
       }
@@ -86,19 +86,19 @@ test('concurrent listings of many prefixes return the same keys as separate list
   ));
 
 test('writing and listing each of many watched prefixes takes linear time', () =>
-  assertLinearFar(500, async (count) => {
+  assertLinear8x(500, async (count) => {
     const prefixes = Array.from({ length: count }, (_, i) => encoded(['room', i]));
     const entries = prefixes.map(entryOf);
-    const learned = new Learned(realEnv);
+    const learned = new Learner(realEnv);
     for (const prefix of prefixes) learned.add(new Feed({ kind: 'prefix', prefix }, 1, () => undefined));
-    for (const key of prefixes) learned.forgotten(key);
+    for (const key of prefixes) learned.onPurged(key);
     const lister = new Lister({ ...realEnv, now: () => 0 }, () => Promise.resolve({ next: 1, entries }));
-    await Promise.all(prefixes.map((prefix) => lister.ask(0, prefix, () => undefined)));
+    await Promise.all(prefixes.map((prefix) => lister.request(0, prefix, () => undefined)));
   }));
 
 test('each of a thousand prefix watches receives the existing value', () =>
-  withInside(async (cluster) => {
-    const [first] = await cluster.startSettledWith(PATIENT, 1, 2, 3);
+  withCluster(async (cluster) => {
+    const [first] = await cluster.startSettledWith(LONG_LEASE, 1, 2, 3);
     await first?.node.run(async () => {
       const prefixes = Array.from({ length: 1000 }, (_, i) => `${i}/`);
       await Promise.all(prefixes.map((prefix) => PaxosKV.put(`${prefix}key`, 1, { timeoutMs: 60_000 })));
@@ -141,15 +141,15 @@ test('an unresponsive member does not delay a listing', () =>
     assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
   }));
 
-const partOf = (next: number, key: Key): Uint8Array => writePart({ next, entries: [entryOf(key)] }, null);
-const WRONG_PARTS: Readonly<Record<string, Uint8Array>> = {
+const partOf = (next: number, key: Key): Uint8Array => writeKeysPage({ next, entries: [entryOf(key)] }, null);
+const MALFORMED_PARTS: Readonly<Record<string, Uint8Array>> = {
   'cannot be read': partOf(SHARDS, encoded('k')).subarray(0, -1),
   'has a malformed key': partOf(SHARDS, `${encoded('k')}!`),
   'has a key that was not asked for': partOf(SHARDS, encoded('other')),
   'does not advance the cursor': partOf(0, encoded('k')),
 };
 
-for (const [fault, wrong] of Object.entries(WRONG_PARTS))
+for (const [fault, wrong] of Object.entries(MALFORMED_PARTS))
   test(`a listing ignores a member whose reply ${fault}`, (t) =>
     simulate({ nodes: 3, seeds: 1, storage: 'memory' }, async (cluster) => {
       const [n1] = cluster.nodes;
@@ -199,8 +199,10 @@ test('a listing keeps a key whose delete is retried repeatedly without being cho
       const checked = encodeKey('k');
       assert.ok(checked.ok);
       let round = 0;
-      const look = (): Newest => [[checked.value, { ...CELL, live: false }, { ...BALLOT, round: ++round }]];
-      const cells = await settleDisputes(presentScheduler(), 'PaxosKV', look(), () => Promise.resolve(look()));
+      const listNewest = (): NewestCells => [[checked.value, { ...CELL, live: false }, { ...BALLOT, round: ++round }]];
+      const cells = await settleDisputes(currentScheduler(), 'PaxosKV', listNewest(), () =>
+        Promise.resolve(listNewest()),
+      );
       assert.equal(cells?.[0]?.[1].live, true);
     }),
   ));
@@ -238,12 +240,12 @@ test('a listing disputes a fast value that some members lack, and at first a val
   const config = configOf(3);
   const fast = { ...NOTHING_HELD, fast: true, acceptedAt: BALLOT, acceptedEpoch: 1, cell: CELL };
   const chosen = { ...fast, fast: false, chosen: true };
-  const looks = (newest: typeof fast, ...others: (typeof NOTHING_HELD)[]): boolean[] =>
+  const disputes = (newest: typeof fast, ...others: (typeof NOTHING_HELD)[]): boolean[] =>
     [false, true].map((isAgain) => isDisputed(newest, [newest, ...others], config, isAgain));
-  assert.deepEqual(looks(fast, fast), [true, true]);
-  assert.deepEqual(looks(fast, fast, fast), [false, false]);
-  assert.deepEqual(looks(chosen, NOTHING_HELD), [true, false]);
-  assert.deepEqual(looks(chosen, chosen, NOTHING_HELD), [false, false]);
+  assert.deepEqual(disputes(fast, fast), [true, true]);
+  assert.deepEqual(disputes(fast, fast, fast), [false, false]);
+  assert.deepEqual(disputes(chosen, NOTHING_HELD), [true, false]);
+  assert.deepEqual(disputes(chosen, chosen, NOTHING_HELD), [false, false]);
 });
 
 test('the number of concurrent listing requests to a member is limited, however many watches start', (t) =>
@@ -290,12 +292,12 @@ for (const [member, lists] of [
       n1.run(async () => {
         await PaxosKV.put('key', 1);
         const call = AcceptorServer.call.bind(AcceptorServer) as (...args: unknown[]) => Promise<unknown>;
-        const deaf = [n1.quorate.node.spawn((self) => self.receive(() => false))];
+        const unresponsive = [n1.quorate.node.spawn((self) => self.receive(() => false))];
         t.mock.method(AcceptorServer, 'call', (to: unknown, ...rest: unknown[]) =>
-          call(String(to).includes(`${member}@`) ? (deaf.pop() ?? to) : to, ...rest),
+          call(String(to).includes(`${member}@`) ? (unresponsive.pop() ?? to) : to, ...rest),
         );
         for (const keys of await Promise.all(Array.from({ length: lists }, () => PaxosKV.keys())))
           assert.deepEqual(keys, ['key']);
-        assert.equal(deaf.length, 0);
+        assert.equal(unresponsive.length, 0);
       }),
     ));

@@ -10,8 +10,8 @@ import {
   readReplies,
   readReplyTerm,
   requestTerm,
-  sealOf,
-  type Asked,
+  recipientIdOf,
+  type PendingAttempt,
 } from '../../../../kv/bucket/wire.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import type { Ballot, Cell, Config, Member, RegisterReply } from '../../../../kv/paxos/messages.ts';
@@ -19,20 +19,20 @@ import { fieldsOf } from '../../../../kv/storage/fields.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 
 test('a member refuses requests that are addressed to another cluster, member or bucket', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await cluster.startSettled(1, 2, 3);
     assert.ok(a && b);
     const acceptor = localBucket(a.node.scheduler, 'PaxosKV')?.acceptor?.core;
     const config = acceptor?.config as Config;
     const me = acceptor?.me as Member;
     const bucket = 'PaxosKV';
-    const strange = [
-      sealOf('another', bucket, me),
-      sealOf(config.cluster, 'Other', me),
-      sealOf(config.cluster, bucket, { ...me, id: 'other' }),
+    const foreignSeals = [
+      recipientIdOf('another', bucket, me),
+      recipientIdOf(config.cluster, 'Other', me),
+      recipientIdOf(config.cluster, bucket, { ...me, id: 'other' }),
     ];
     const put = async (seal: number, name: string, r: number): Promise<RegisterReply> => {
       const key = canonicalKey(name, true);
@@ -51,23 +51,23 @@ test('a member refuses requests that are addressed to another cluster, member or
       );
       const to = tuple2(nameAtom('PaxosKV.Acceptor'), a.node.nodeAtom);
       const term = await b.node.run((self) => {
-        self.send(to, requestTerm(self.pid, { seal, ticket: 5 }, config.epoch, 7, bytes));
+        self.send(to, requestTerm(self.pid, { recipientId: seal, nonce: 5 }, config.epoch, 7, bytes));
         return self.receive();
       });
       const batch = readReplyTerm(term);
       assert.ok(batch);
       const replies: RegisterReply[] = [];
-      const asked = new Map<number, Asked>([[r, { ballot }]]);
+      const asked = new Map<number, PendingAttempt>([[r, { ballot }]]);
       readReplies(batch, asked, (reply) => replies.push(reply));
       assert.equal(replies.length, 1);
       return replies[0] as RegisterReply;
     };
-    for (const [i, seal] of strange.entries()) {
+    for (const [i, seal] of foreignSeals.entries()) {
       const { kind, from } = await put(seal, `strange${i}`, 1000 + i);
       assert.deepEqual({ kind, from }, { kind: 'inactive', from: -1 });
       assert.equal(acceptor?.keys.has(canonicalKey(`strange${i}`, true)), false);
     }
-    const { kind, from } = await put(sealOf(config.cluster, bucket, me), 'ours', 1005);
-    assert.deepEqual({ kind, from }, { kind: 'taken', from: acceptor?.place });
+    const { kind, from } = await put(recipientIdOf(config.cluster, bucket, me), 'ours', 1005);
+    assert.deepEqual({ kind, from }, { kind: 'taken', from: acceptor?.memberIndex });
   });
 });

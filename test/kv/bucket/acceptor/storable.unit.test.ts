@@ -19,7 +19,7 @@ const b: Ballot = { epoch: 1, round: 2, proposer: 3 };
 const TEXT = 'm\0\0\0\u0001k';
 const cell: Cell = { live: true, once: true, value: 'a\u0001', created: b, bind: null, history: [], historyCut: ZERO };
 
-function isTaken(key: string, changes: Partial<Cell> = {}): boolean {
+function isStorable(key: string, changes: Partial<Cell> = {}): boolean {
   const fast = { ...cell, ...changes };
   try {
     assertStorable({ kind: 'prepare', epoch: 1, key, ballot: b, fast }, new Set());
@@ -36,7 +36,7 @@ test('a member accepts every key and value that a caller may store', () => {
     fc.property(anyTerm, anyTerm, (term, other) => {
       const key = encodeKey(term);
       const value = encodeValue(other);
-      if (key.ok && value.ok) assert.ok(isTaken(key.value, { value: value.value }));
+      if (key.ok && value.ok) assert.ok(isStorable(key.value, { value: value.value }));
     }),
     { numRuns: 400 },
   );
@@ -46,7 +46,7 @@ test('a member accepts every key and value that a caller may store', () => {
     Array(5000).fill('\u20ac'),
   ]) {
     const encoded = encodeValue(value);
-    assert.ok(encoded.ok && isTaken(TEXT, { value: encoded.value }));
+    assert.ok(encoded.ok && isStorable(TEXT, { value: encoded.value }));
   }
 });
 
@@ -60,25 +60,25 @@ test('a member refuses keys that are not canonically encoded, and keys and cells
     'a term with trailing bytes': 'a\u0001a',
     'a key that is too long': `m\0\u0020\0\0${'k'.repeat(2 ** 21)}`,
   };
-  for (const [what, key] of Object.entries(keys)) assert.equal(isTaken(key), false, what);
+  for (const [what, key] of Object.entries(keys)) assert.equal(isStorable(key), false, what);
   const bind: Bind = { pid: null, node: null, key: null, until: null, life: b };
   const cells: Readonly<Record<string, Partial<Cell>>> = {
     'a value that is too long': { value: 'x'.repeat(VALUE_BYTES_MAX + 1) },
     'bound to a malformed key': { bind: { ...bind, key: { key: 'x', created: b } } },
-    'fenced by a lock with a malformed key': { guard: { lock: 'x', token: b.round } },
+    'fenced by a lock with a malformed key': { fencing: { lock: 'x', token: b.round } },
     'bound to a node with an empty name': { bind: { ...bind, node: '' } },
     'bound to a node with a name that is too long': { bind: { ...bind, node: 'n'.repeat(300) } },
   };
-  assert.ok(isTaken(TEXT));
-  for (const [what, changes] of Object.entries(cells)) assert.equal(isTaken(TEXT, changes), false, what);
+  assert.ok(isStorable(TEXT));
+  for (const [what, changes] of Object.entries(cells)) assert.equal(isStorable(TEXT, changes), false, what);
 });
 
 test('the probe key cannot hold a value, even if it is already in the table, and cannot be a fencing lock', () => {
   const key = PROBE_KEY;
-  assert.ok(isTaken(key, { live: false, value: null }));
+  assert.ok(isStorable(key, { live: false, value: null }));
   const accept = { kind: 'accept', epoch: 1, key, ballot: b, cell, next: null } as const;
   assert.throws(() => assertStorable(accept, new Set([key])), { code: 'bad_frame' });
-  assert.ok(!isTaken(TEXT, { guard: { lock: key, token: b.round } }));
+  assert.ok(!isStorable(TEXT, { fencing: { lock: key, token: b.round } }));
 });
 
 test('a cell whose history exceeds the maximum length fails to decode', () => {
@@ -115,13 +115,13 @@ test('validating a key interns no atoms and still detects a duplicate atom', () 
   const [one, other] = [atomText('never_made_1'), atomText('never_made_2')];
   const mapOf = (...keys: string[]): string => `t\0\0\0\u0003${['a\0', ...keys].join('j')}j`;
   const before = internedAtomCount();
-  assert.deepEqual([isTaken(mapOf(one, other)), isTaken(mapOf(one, one))], [true, false]);
+  assert.deepEqual([isStorable(mapOf(one, other)), isStorable(mapOf(one, one))], [true, false]);
   assert.equal(internedAtomCount(), before);
   assert.equal(decodeValue(one), atom('never_made_1'));
 });
 
 test('stored atoms can be read even after a million other atoms were read', { skip: unlessSoak }, () => {
   const held = Array.from({ length: 1_000_001 }, (_, i) => decodeValue(atomText(`_${i}`)));
-  assert.ok(isTaken(atomText('one_more')));
+  assert.ok(isStorable(atomText('one_more')));
   assert.equal(held.at(-1), atom('_1000000'));
 });

@@ -14,10 +14,10 @@ import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
 import { atom, nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple } from '../../../../runtime/term/tuple.ts';
-import { InsideCluster } from '../../kit/cluster-inside.ts';
-import { assertAnswer } from '../../../kit/answers.ts';
+import { InProcessCluster } from '../../kit/cluster-inside.ts';
+import { assertResult } from '../../../kit/answers.ts';
 
-const cluster = new InsideCluster();
+const cluster = new InProcessCluster();
 let node: Quorate['node'];
 
 before(async () => {
@@ -103,7 +103,7 @@ test('an object with a throwing getter is refused and does not crash the propose
     ),
     /not to be read/,
   );
-  assertAnswer(await PaxosKV.get('bad'), { ok: false, error: 'not_found' });
+  assertResult(await PaxosKV.get('bad'), { ok: false, error: 'not_found' });
   assert.equal(node.whereis('PaxosKV.Proposer'), proposer);
 });
 

@@ -8,10 +8,10 @@ import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import type { Scheduler } from '../../../../runtime/process/scheduler.ts';
-import { assertLinearFar } from '../../../supervisors/linear.ts';
+import { assertLinear8x } from '../../../supervisors/linear.ts';
 
 test('removing changes from the queue of a key takes linear time and preserves the order of the others', () =>
-  assertLinearFar(10_000, async (count) => {
+  assertLinear8x(10_000, async (count) => {
     const queue = new ChangeQueue();
     const all = Array.from(
       { length: count },
@@ -24,7 +24,7 @@ test('removing changes from the queue of a key takes linear time and preserves t
   }));
 
 test('passing the turn among many swaps of one key takes linear time', () =>
-  assertLinearFar(20_000, async (count) => {
+  assertLinear8x(20_000, async (count) => {
     const at = { env: realEnv } as Scheduler;
     const turns = Array.from({ length: count }, () => new KeyTurn(at, 'bucket', 'hot'));
     const waits = turns.map(async (turn) => turn.take() || turn.wait(Infinity, undefined));
@@ -36,9 +36,9 @@ test('passing the turn among many swaps of one key takes linear time', () =>
 test('a process keeps its place in the queue of a lock as long as one of its calls waits', () =>
   simulate({ nodes: 3 }, async (cluster) => {
     const got: string[] = [];
-    const ask = (who: string, timeoutMs: number): void =>
+    const ask = (caller: string, timeoutMs: number): void =>
       void Paxtor.lock('key', { timeoutMs }).then(
-        () => got.push(who),
+        () => got.push(caller),
         () => undefined,
       );
     const hold = await cluster.node('n1').run(() => Paxtor.lock('key'));

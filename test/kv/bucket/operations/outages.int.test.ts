@@ -11,10 +11,10 @@ import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { resume, suspend } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { PATIENT, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
 
-async function alone(cluster: InsideCluster): Promise<Quorate> {
-  const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
+async function alone(cluster: InProcessCluster): Promise<Quorate> {
+  const quorate = await cluster.start(1, { ...LONG_LEASE, clusterSize: 1 });
   await quorate.ready();
   return quorate;
 }
@@ -28,29 +28,30 @@ async function answersInTurn(ask: () => Promise<unknown>): Promise<number> {
   return count;
 }
 
-const ASKS = [
+const OPERATIONS = [
   () => PaxosKV.put('k', 1),
   () => PaxosKV.get('k', { noQuorum: 'retry', timeoutMs: 20 }),
   () => kv.update('r', () => 1),
 ];
 
 test('a retry loop without a quorum yields to the event loop on every call', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const { node } = await cluster.start(1);
     const refused = [() => withLock('l', { ifAvailable: true }, () => 1), () => PaxosKV.get('k', { bucket: 'none' })];
-    for (const ask of [...ASKS, ...refused]) assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
+    for (const ask of [...OPERATIONS, ...refused])
+      assert.equal(await node.run(() => answersInTurn(ask)), 1, String(ask));
     await cluster.end();
     assert.equal(await answersInTurn(() => PaxosKV.put('k', 1)), 1);
   }));
 
 test('a loop of operations that need no other node yields to the event loop periodically', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const { node } = await alone(cluster);
-    for (const ask of ASKS) assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
+    for (const ask of OPERATIONS) assert.ok((await node.run(() => answersInTurn(ask))) < 10_000, String(ask));
   }));
 
 test('a result that is deferred to the next event loop turn is not overtaken by later results', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const { node } = await alone(cluster);
     let last = 0;
     const count = async (isPausing: boolean): Promise<void> => {

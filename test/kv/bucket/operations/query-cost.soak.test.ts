@@ -4,11 +4,11 @@ import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
 import { isDown, LocalNode, type Self } from '../../../../runtime/index.ts';
 import { GenServer, Registry } from '../../../../supervisors/index.ts';
-import { assertLinearFar } from '../../../supervisors/linear.ts';
+import { assertLinear8x } from '../../../supervisors/linear.ts';
 
 async function assertCheap(count: number, work: (self: Self, count: number) => Promise<void>): Promise<void> {
   const node = await LocalNode.start({ threads: 0, logger: false });
-  await assertLinearFar(count, (n) => node.run((self) => work(self, n))).finally(() => node.stop());
+  await assertLinear8x(count, (n) => node.run((self) => work(self, n))).finally(() => node.stop());
 }
 
 const withBacklog = (ask: (self: Self, left: number) => void): Promise<void> =>

@@ -22,7 +22,7 @@ import { errorWith } from '../../../kit/errors.ts';
 
 const { Cluster, cron, kv, leader, PaxosKV, Paxtor, Versions, withLock, withLocks } = store;
 /** This is more calls than the scheduler completes in one event loop turn. */
-const IN_A_TURN_MAX = 3000;
+const CALLS_PER_TURN_MAX = 3000;
 
 class Echo extends GenServer<null, Call<1, 1>> {
   override init(): InitResult<null> {
@@ -77,17 +77,17 @@ async function startAlone(threads = 0): Promise<store.Quorate> {
 }
 
 /** Repeats `call` whatever its result, and returns whether the event loop had a turn. */
-async function leavesTurn(call: () => Promise<unknown>): Promise<boolean> {
+async function yieldsToEventLoop(call: () => Promise<unknown>): Promise<boolean> {
   let hadTurn = false;
   setImmediate(() => (hadTurn = true));
-  for (let i = 0; i < IN_A_TURN_MAX && !hadTurn; i++) await Promise.allSettled([Promise.resolve().then(call)]);
+  for (let i = 0; i < CALLS_PER_TURN_MAX && !hadTurn; i++) await Promise.allSettled([Promise.resolve().then(call)]);
   return hadTurn;
 }
 
 test('after a node has stopped, calls fail with no_node and no retry loop starves the event loop', async () => {
   const quorate = await startAlone();
   await quorate.stop();
-  const keeping: string[] = [];
+  const starving: string[] = [];
   const calls = {
     ...callsOf(quorate),
     stream: () => first(Task.asyncStream([1], () => 1)),
@@ -96,8 +96,8 @@ test('after a node has stopped, calls fail with no_node and no retry loop starve
     destroy: () => store.Bucket.destroy('Gone'),
     application: () => Application.start({ name: 'app', children: [] }),
   };
-  for (const [name, call] of Object.entries(calls)) if (!(await leavesTurn(call))) keeping.push(name);
-  assert.deepEqual(keeping, []);
+  for (const [name, call] of Object.entries(calls)) if (!(await yieldsToEventLoop(call))) starving.push(name);
+  assert.deepEqual(starving, []);
   for (const ask of [() => kv.get('key'), () => Cluster.status()])
     await assert.rejects(ask, errorWith('no_node', { condition: 'node_was_stopped' }));
 });
@@ -115,7 +115,7 @@ for (const threads of [0, 1])
           await nextTurn();
         } catch (error) {
           refusals.set(name, (refusals.get(name) ?? 0) + 1);
-          if (refusals.get(name) === IN_A_TURN_MAX) return [`${name}: ${String(error)}`];
+          if (refusals.get(name) === CALLS_PER_TURN_MAX) return [`${name}: ${String(error)}`];
         }
       }
       return [];

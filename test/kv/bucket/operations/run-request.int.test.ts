@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV, startQuorate, type Quorate, type StoreError } from '../../../../kv/index.ts';
-import { runElsewhere } from '../../../../kv/bucket/client.ts';
+import { runOnProposerThread } from '../../../../kv/bucket/client.ts';
 import { localBucket } from '../../../../kv/bucket/context.ts';
 import type { OperationRequest, Settled } from '../../../../kv/bucket/requests.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
@@ -14,18 +14,18 @@ import { scheduler } from '../../../../runtime/node/default.ts';
 import { Exit } from '../../../../runtime/term/exit-reason.ts';
 import { isPid } from '../../../../runtime/term/pid.ts';
 import { resume, suspend } from '../../../../supervisors/index.ts';
-import { eventually, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
-import { assertAnswer } from '../../../kit/answers.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
+import { assertResult } from '../../../kit/answers.ts';
 import { beforeTimer } from '../../../kit/wait.ts';
 import { boundTo, startCaller } from '../../kit/bound.ts';
 
-function startThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]> {
+function startThree(cluster: InProcessCluster): Promise<[Quorate, Quorate, Quorate]> {
   return cluster.startSettled(1, 2, 3) as Promise<[Quorate, Quorate, Quorate]>;
 }
 
 /** Runs `fn` on one of three nodes. The other two nodes stay connected, but their acceptors are suspended. */
 async function withSilentOthers(fn: (a: Quorate) => Promise<void>, prepare?: () => Promise<unknown>): Promise<void> {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, ...others] = await startThree(cluster);
     await prepare?.();
     for (const { node } of others) await node.run((self) => suspend('PaxosKV.Acceptor', { self }));
@@ -47,7 +47,8 @@ function failed(error: string, outcome: string): object {
 function elsewhere(node: Quorate, request: OperationRequest): { outcome: Promise<Settled>; cancel: () => void } {
   let cancel: (() => void) | null = null;
   const outcome = node.node.run(
-    () => new Promise<Settled>((settle) => (cancel = runElsewhere(scheduler(), 'PaxosKV', request, true, settle))),
+    () =>
+      new Promise<Settled>((settle) => (cancel = runOnProposerThread(scheduler(), 'PaxosKV', request, true, settle))),
   );
   return { outcome, cancel: () => cancel?.() };
 }
@@ -56,7 +57,7 @@ test('a put bound to a key has one deadline for its two steps', async () => {
   await withSilentOthers(
     async () => {
       const put = await beforeTimer(700, PaxosKV.put('child', 1, { key: 'parent', timeoutMs: 400 }));
-      assertAnswer(put, { ok: false, error: 'no_quorum' });
+      assertResult(put, { ok: false, error: 'no_quorum' });
     },
     () => PaxosKV.put('parent', 1),
   );
@@ -64,8 +65,8 @@ test('a put bound to a key has one deadline for its two steps', async () => {
 
 test('a put that times out after it was sent fails with unknown, and a get fails with no_quorum', async () => {
   await withSilentOthers(async () => {
-    assertAnswer(await PaxosKV.put('key', 1, { timeoutMs: 50 }), failed('unknown', 'unknown'));
-    assertAnswer(await PaxosKV.get('key', { timeoutMs: 50 }), { ok: false, error: 'no_quorum' });
+    assertResult(await PaxosKV.put('key', 1, { timeoutMs: 50 }), failed('unknown', 'unknown'));
+    assertResult(await PaxosKV.get('key', { timeoutMs: 50 }), { ok: false, error: 'no_quorum' });
   });
 });
 
@@ -123,7 +124,7 @@ test('a change waits for an earlier change of the same key, and can time out or 
 });
 
 test('callers wait for the new proposer while the proposer restarts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     for (let i = 0; i < 4; i++) {
       const before = a.node.whereis('PaxosKV.Proposer');
@@ -131,16 +132,16 @@ test('callers wait for the new proposer while the proposer restarts', async () =
       await a.node.run((self) => self.exit(before, Exit.kill));
       await eventually(() => a.node.whereis('PaxosKV.Proposer')?.equals(before) !== true);
       const signal = i % 2 === 0 ? {} : { signal: new AbortController().signal };
-      assertAnswer(await PaxosKV.put(`key ${i}`, i, signal), { ok: true, value: i });
+      assertResult(await PaxosKV.put(`key ${i}`, i, signal), { ok: true, value: i });
     }
   });
 });
 
 test('operations fail with no_bucket if the bucket was never started on this node or has stopped', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
-    assertAnswer(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
-    assertAnswer(await PaxosKV.keys({ bucket: 'Other', strict: true }), failed('no_bucket', 'not-applied'));
+    assertResult(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
+    assertResult(await PaxosKV.keys({ bucket: 'Other', strict: true }), failed('no_bucket', 'not-applied'));
     await assert.rejects(kv.get('key', { bucket: 'Other' }), fails('no_bucket', 'not-applied'));
     assert.deepEqual(await PaxosKV.keys({ bucket: 'Other' }), []);
     const bucket = a.node.whereis('PaxosKV');
@@ -160,17 +161,17 @@ test('operations in flight when the node stops fail with stopped and report whet
     const [put, get] = [keys.put('key', 1), keys.get('key')];
     const change = assert.rejects(registers.set('other', 1), fails('stopped', 'not-applied'));
     const watching = keys.watch('key');
-    const told = watching.next();
+    const nextEvent = watching.next();
     await a.stop();
-    assertAnswer(await put, failed('stopped', 'unknown'));
-    assertAnswer(await get, failed('stopped', 'not-applied'));
+    assertResult(await put, failed('stopped', 'unknown'));
+    assertResult(await get, failed('stopped', 'not-applied'));
     await change;
-    assert.equal((await told).done, true);
+    assert.equal((await nextEvent).done, true);
   });
 });
 
 test('keys refuses invalid options like the other operations', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await startThree(cluster);
     const bad = { bucket: 7 as unknown as string };
     await assert.rejects(PaxosKV.keys(bad), fails('invalid_value', 'not-applied'));
@@ -183,9 +184,9 @@ test('keys refuses invalid options like the other operations', async () => {
 
 test('without a node, every operation fails with no_node and the outcome not-applied', async () => {
   const noNode = failed('no_node', 'not-applied');
-  assertAnswer(await PaxosKV.put('key', 1), noNode);
-  assertAnswer(await PaxosKV.get('key', { signal: new AbortController().signal }), noNode);
-  assertAnswer(await PaxosKV.put('key', 1, { key: 'other' }), noNode);
+  assertResult(await PaxosKV.put('key', 1), noNode);
+  assertResult(await PaxosKV.get('key', { signal: new AbortController().signal }), noNode);
+  assertResult(await PaxosKV.put('key', 1, { key: 'other' }), noNode);
   await assert.rejects(kv.set('key', 1), fails('no_node', 'not-applied'));
 });
 
@@ -201,7 +202,7 @@ test('waitForBucket honors its timeout and abort signal while the members are un
 });
 
 test('waitForBucket fails with stopped and the outcome not-applied when the node stops', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const alone = await cluster.start(1);
     const waiting = assert.rejects(PaxosKV.waitForBucket(), fails('stopped', 'not-applied'));
     await alone.stop();
@@ -220,9 +221,9 @@ test('operations and aborts work from a different thread than the bucket', async
   });
   try {
     await PaxosKV.waitForBucket();
-    assertAnswer(await PaxosKV.put('key', 1), { ok: true, value: 1 });
+    assertResult(await PaxosKV.put('key', 1), { ok: true, value: 1 });
     const { signal } = new AbortController();
-    assertAnswer(await PaxosKV.get('key', { signal }), { ok: true, value: 1 });
+    assertResult(await PaxosKV.get('key', { signal }), { ok: true, value: 1 });
     await assert.rejects(PaxosKV.get('key', { signal: AbortSignal.abort() }), fails('aborted', 'not-applied'));
     const controller = new AbortController();
     const put = PaxosKV.put('other', 1, { signal: controller.signal });
@@ -233,7 +234,7 @@ test('operations and aborts work from a different thread than the bucket', async
       (error: unknown) => hasCode(error, 'aborted'),
     );
     assert.equal(settled, true);
-    assertAnswer(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
+    assertResult(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
   } finally {
     await node.stop();
   }

@@ -64,12 +64,12 @@ test('operations that wait for a quorum fail with stopped when their node stops'
     const [n1] = cluster.nodes;
     cluster.cut(n1);
     await cluster.advance(10_000);
-    const patient = { noQuorum: 'retry' } as const;
+    const retrying = { noQuorum: 'retry' } as const;
     const codes = await n1.run(() =>
       [
-        PaxosKV.put('key', 1, patient).then((result) => result.ok || result.error),
-        kv.set('key', 1, patient),
-        kv.update('key', () => 1, patient),
+        PaxosKV.put('key', 1, retrying).then((result) => result.ok || result.error),
+        kv.set('key', 1, retrying),
+        kv.update('key', () => 1, retrying),
         once('job', () => 1),
         Cluster.resizeCluster(5),
       ].map((waiting) => waiting.catch(({ code }: StoreError) => code)),

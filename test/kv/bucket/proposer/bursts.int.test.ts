@@ -4,28 +4,28 @@ import { mock as mocks, test } from 'node:test';
 import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/coordination/service/messages.ts';
 import { Outbox } from '../../../../runtime/dist/outbox.ts';
-import { eventually, withInside } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../../kit/cluster-inside.ts';
 
-const PATIENT = { timeoutMs: 60_000 };
+const LONG_TIMEOUT = { timeoutMs: 60_000 };
 
 test('a burst of thousands of operations succeeds, and so does a burst of large values', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const value = 'x'.repeat(10_000);
     const keys = Array.from({ length: 3000 }, (_, i) => `key ${i}`);
-    await first.node.run(() => Promise.all(keys.map((key) => kv.set(key, value, PATIENT))));
-    const read = await second.node.run(() => Promise.all(keys.map((key) => kv.get(key, PATIENT))));
+    await first.node.run(() => Promise.all(keys.map((key) => kv.set(key, value, LONG_TIMEOUT))));
+    const read = await second.node.run(() => Promise.all(keys.map((key) => kv.get(key, LONG_TIMEOUT))));
     assert.ok(read.every((one) => one === value));
     const large = 'x'.repeat(1_000_000);
     const few = keys.slice(0, 20);
-    await first.node.run(() => Promise.all(few.map((key) => kv.set(key, large, PATIENT))));
+    await first.node.run(() => Promise.all(few.map((key) => kv.set(key, large, LONG_TIMEOUT))));
   }));
 
 test('an operation that times out in the backlog is not applied', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await first.node.run(async () => {
-      const many = Array.from({ length: 5000 }, (_, i) => kv.set(`key ${i}`, i, PATIENT));
+      const many = Array.from({ length: 5000 }, (_, i) => kv.set(`key ${i}`, i, LONG_TIMEOUT));
       const late = kv.set('late', 1, { timeoutMs: 0 });
       await assert.rejects(late, { code: 'no_quorum', outcome: 'not-applied' });
       await Promise.all(many);
@@ -34,7 +34,7 @@ test('an operation that times out in the backlog is not applied', () =>
   }));
 
 test('thousands of aborted lock requests are removed in few operations and do not block the next request', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const countOperations = async (): Promise<number> => {
       const { buckets } = await quorate.metrics();
@@ -61,7 +61,7 @@ test('thousands of aborted lock requests are removed in few operations and do no
   }));
 
 test('the first puts of a burst are sent while the rest are still being created in the same event loop turn', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first] = (await cluster.startSettledWith({ threads: 0 }, 1, 2, 3)) as [Quorate];
     await first.node.run(async () => {
       const { mock } = mocks.method(Outbox.prototype, 'flush');

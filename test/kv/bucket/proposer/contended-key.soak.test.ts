@@ -19,8 +19,8 @@ import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { innerOf } from '../../../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 
-const FAR = { nodes: 7, clusterSize: 5, latencyMs: [58, 72] } as const;
-const NEAR = { nodes: 3, latencyMs: [13, 17] } as const;
+const HIGH_LATENCY = { nodes: 7, clusterSize: 5, latencyMs: [58, 72] } as const;
+const LOW_LATENCY = { nodes: 3, latencyMs: [13, 17] } as const;
 const SEEDS = 3;
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const codeOf = ({ code }: StoreError): string => code;
@@ -61,8 +61,8 @@ const withSeeds = (options: TestClusterOptions, run: (cluster: TestCluster) => P
   simulate({ ...options, seeds: SEEDS }, run);
 
 for (const [options, everyMs, least] of [
-  [NEAR, 10, 55],
-  [FAR, 50, 30],
+  [LOW_LATENCY, 10, 55],
+  [HIGH_LATENCY, 50, 30],
 ] as const)
   test(`a stream of reads starves neither a writer nor other reads, with ${options.nodes} nodes`, () =>
     withSeeds(options, async ({ nodes }) => {
@@ -73,7 +73,7 @@ for (const [options, everyMs, least] of [
     }));
 
 test('all puts in a stream of puts of one key succeed with the same value', () =>
-  withSeeds({ ...FAR, latencyMs: [22, 28] }, async (cluster) => {
+  withSeeds({ ...HIGH_LATENCY, latencyMs: [22, 28] }, async (cluster) => {
     const answers = new Set<unknown>();
     await stream(cluster.nodes, { everyMs: 50, forMs: 3000 }, async () => {
       const answer = await PaxosKV.put('key', cluster.random());
@@ -86,17 +86,17 @@ test('all puts in a stream of puts of one key succeed with the same value', () =
   }));
 
 test('twenty nodes that write one key make progress because the backoff adapts to the round-trip time', () =>
-  simulate({ ...FAR, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
+  simulate({ ...HIGH_LATENCY, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
     const count = await writes(nodes, 15_000);
     assert.ok(count >= 55, `${count} writes`);
   }));
 
 for (const [latencyMs, mostMs] of [
   [[1, 2], 400],
-  [NEAR.latencyMs, 1000],
+  [LOW_LATENCY.latencyMs, 1000],
 ] as const)
   test(`no node monopolizes a key while a member is unresponsive, at a latency of ${latencyMs[0]} ms`, () =>
-    withSeeds({ ...NEAR, latencyMs }, async (cluster) => {
+    withSeeds({ ...LOW_LATENCY, latencyMs }, async (cluster) => {
       let longestMs = 0;
       const write = async (pauseMs: number): Promise<void> => {
         for (const endMs = Date.now() + 4000; Date.now() < endMs; await sleep(pauseMs)) {
@@ -112,7 +112,7 @@ for (const [latencyMs, mostMs] of [
 
 for (const isWrittenAgain of [false, true])
   test(`a proposer does not use a ballot from before a key was purged${isWrittenAgain ? ', even if another node sends a Prepare' : ''}`, () =>
-    simulate({ ...NEAR, latencyMs: [1, 2] }, async (cluster) => {
+    simulate({ ...LOW_LATENCY, latencyMs: [1, 2] }, async (cluster) => {
       const [first, second] = cluster.nodes;
       // There are enough keys that each member collects some of them.
       const keys = [...'abcdefgh'];
@@ -128,7 +128,7 @@ for (const isWrittenAgain of [false, true])
     }));
 
 test('a node does not garbage collect a key while it changes that key', () =>
-  simulate(NEAR, ({ nodes: [node] }) =>
+  simulate(LOW_LATENCY, ({ nodes: [node] }) =>
     node.run(async (self) => {
       const key = canonicalKey('key');
       const proposer = localBucket(innerOf(self).scheduler, 'PaxosKV')?.proposer ?? assert.fail();
@@ -143,7 +143,7 @@ test('a node does not garbage collect a key while it changes that key', () =>
   ));
 
 test('an operation that waits behind a contending operation fails promptly when the quorum is lost', () =>
-  withSeeds(FAR, async (cluster) => {
+  withSeeds(HIGH_LATENCY, async (cluster) => {
     const [first] = cluster.nodes;
     const busy = writes(cluster.nodes.slice(0, 2), 3000);
     const reads = stream(cluster.nodes.slice(0, 2), { everyMs: 20, forMs: 2000 }, () => kv.get('key'));
@@ -165,23 +165,23 @@ test('a put that times out together with the put it waited for is never applied'
     await cluster.stop('n5');
     await cluster.advance(3000);
     const nodes = cluster.nodes.slice(0, 4);
-    const undone = new Set<unknown>();
+    const notApplied = new Set<unknown>();
     for (let key = 0; key < 80; key++) {
       const put = async (): Promise<void> => {
         const value = cluster.random();
         const answer = await PaxosKV.put(key, value, { timeoutMs: 2 });
-        if (!answer.ok && answer.error !== 'unknown') undone.add(value);
+        if (!answer.ok && answer.error !== 'unknown') notApplied.add(value);
       };
       await Promise.all(nodes.map((node) => node.run(() => Promise.all([put(), put(), put()]))));
       await cluster.advance(100);
       const found = await cluster.nodes[0].run(() => PaxosKV.get(key));
-      assert.ok(!found.ok || !undone.has(found.value), `key ${key}`);
+      assert.ok(!found.ok || !notApplied.has(found.value), `key ${key}`);
     }
-    assert.ok(undone.size > 100);
+    assert.ok(notApplied.size > 100);
   }));
 
 test('a key keeps its throughput when changes arrive faster than they can be applied', () =>
-  simulate({ ...NEAR, latencyMs: [30, 70] }, async (cluster) => {
+  simulate({ ...LOW_LATENCY, latencyMs: [30, 70] }, async (cluster) => {
     const doneAtMs: number[] = [];
     const endMs = cluster.now.getTime() + 15_000;
     await stream(cluster.nodes.slice(0, 1), { everyMs: 20, forMs: 15_000 }, async () => {
@@ -193,7 +193,7 @@ test('a key keeps its throughput when changes arrive faster than they can be app
   }));
 
 test('Versions.latest succeeds while another node appends continuously', () =>
-  simulate({ ...NEAR, latencyMs: [60, 70] }, async ({ nodes: [writer, reader] }) => {
+  simulate({ ...LOW_LATENCY, latencyMs: [60, 70] }, async ({ nodes: [writer, reader] }) => {
     let highest = 0;
     const appends = stream([writer], { everyMs: 200, forMs: 8000 }, async () => {
       const { ver } = await Versions.append('log', 'line');
@@ -222,7 +222,7 @@ test('a lock is granted while many requests are still being queued, and aborted 
 
 for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
   test(`an overloaded lock is still granted to some callers that use ${Object.keys(options).join()}`, () =>
-    withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+    withSeeds({ latencyMs: LOW_LATENCY.latencyMs }, async (cluster) => {
       const fromMs = cluster.now.getTime() + 5000;
       let grants = 0;
       const failed = await stream(cluster.nodes, { everyMs: 50, forMs: 15_000 }, () =>
@@ -233,7 +233,7 @@ for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
     }));
 
 test('lock waiters keep their order through an outage and while other waiters time out', () =>
-  withSeeds({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+  withSeeds({ latencyMs: LOW_LATENCY.latencyMs }, async (cluster) => {
     const [node] = cluster.nodes;
     const served: number[] = [];
     let count = 0;
@@ -308,7 +308,7 @@ test('a lock request just after an outage does not fail together with a change t
   }));
 
 test('hundreds of requests for a shared lock are granted within a few round trips', () =>
-  simulate({ latencyMs: NEAR.latencyMs }, async (cluster) => {
+  simulate({ latencyMs: LOW_LATENCY.latencyMs }, async (cluster) => {
     let holders = 0;
     const share = (): Promise<void> => withLock('lock', { mode: 'shared' }, () => ((holders += 1), sleep(1000)));
     const crowd = cluster.nodes[0].run(() => Promise.all(Array.from({ length: 500 }, share)));
@@ -318,7 +318,7 @@ test('hundreds of requests for a shared lock are granted within a few round trip
   }));
 
 test("writes with noQuorum: 'retry' keep their order when they are close to their timeout", () =>
-  simulate({ ...NEAR, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
+  simulate({ ...LOW_LATENCY, latencyMs: [15, 25], seeds: 10 }, async ({ nodes: [node] }) => {
     const done: number[] = [];
     const set = (i: number): Promise<unknown> =>
       kv.set('key', i, { noQuorum: 'retry', timeoutMs: 2000 }).then(() => done.push(i), codeOf);
@@ -355,7 +355,7 @@ class Counter extends GenServer<number> {
 
 test('an eager singleton is back within seconds of a crash, while all nodes call it', () => {
   const named = (): ReturnType<typeof Paxtor.name> => Paxtor.name('counter', Counter, { eager: true });
-  return withSeeds({ ...FAR, leaseMs: 1500, program: named }, async (cluster) => {
+  return withSeeds({ ...HIGH_LATENCY, leaseMs: 1500, program: named }, async (cluster) => {
     const { node } = await cluster.nodes[0].run(() => Paxtor.whereis(named()));
     const host = cluster.node(node.split('@')[0] as string);
     const [other, ...rest] = cluster.nodes.filter((one) => one !== host);

@@ -15,7 +15,7 @@ import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { run } from '../../../../runtime/index.ts';
 import { until } from '../../../kit/wait.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 import { kvOf } from '../../kit/bound.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => i);
@@ -60,7 +60,7 @@ test('reads of large values are throttled even if they are all aborted', (t) =>
   }));
 
 test('members throttle large replies to a non-voting node, which cannot know the sizes in advance', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     const client = await cluster.start(4, { threads: 0, clusterSize: 1, peers: [cluster.name(1)] });
     await client.ready();
@@ -97,7 +97,7 @@ test('an oversized key or value is refused before it is fully encoded', (t) => {
 });
 
 test('a single-member cluster spreads a burst of large reads from another thread over several event loop turns', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [member] = await cluster.startSettledWith({ threads: 0, clusterSize: 1 }, 1);
     assert.ok(member);
     await kvOf(member).set('large', 'x'.repeat(500_000));

@@ -9,17 +9,17 @@ import { run } from '../../../../runtime/index.ts';
 import { timeOf } from '../../../supervisors/linear.ts';
 
 const ROUND_TRIP_MS = 100;
-const PATIENCE_MS = 350;
+const TIMEOUT_MS = 350;
 
-const pass = (timeoutMs: number): Promise<unknown> => run((self) => self.receive({ timeoutMs, otherwise: null }));
+const sleep = (timeoutMs: number): Promise<unknown> => run((self) => self.receive({ timeoutMs, otherwise: null }));
 
 function byAbort(): { readonly signal: AbortSignal } {
   const stop = new AbortController();
-  void pass(PATIENCE_MS).then(() => stop.abort());
+  void sleep(TIMEOUT_MS).then(() => stop.abort());
   return { signal: stop.signal };
 }
 
-for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: PATIENCE_MS }), signal: byAbort }))
+for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: TIMEOUT_MS }), signal: byAbort }))
   test(`about half of the puts succeed at twice the capacity, when callers abandon them by ${how}`, () =>
     simulate({ nodes: 3, latencyMs: [ROUND_TRIP_MS / 2, ROUND_TRIP_MS / 2] }, (cluster) =>
       cluster.node('n2').run(async () => {
@@ -30,23 +30,23 @@ for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: P
           for (let i = 0; i < IN_FLIGHT_MAX / 2; i++)
             puts.push(PaxosKV.put(puts.length, 1, options).catch(() => ({ ok: false })));
           if (step === 32) void PaxosKV.put('patient', 1).then(({ ok }) => (isPatientServed = ok));
-          await pass(ROUND_TRIP_MS / 4);
+          await sleep(ROUND_TRIP_MS / 4);
         }
         assert.ok(isPatientServed);
         const later = (await Promise.all(puts)).slice(puts.length / 2, -puts.length / 4);
         const share = later.filter(({ ok }) => ok).length / later.length;
         assert.ok(share > 0.35 && share < 0.65, `${share}`);
-        await pass(PATIENCE_MS);
+        await sleep(TIMEOUT_MS);
       }),
     ));
 
-function served(count: number, isInVain: (turn: number) => boolean, keys: number = count): number[] {
+function served(count: number, isAbandoned: (turn: number) => boolean, keys: number = count): number[] {
   const backlog = new Backlog<{ readonly number: number; readonly kind: 'put'; readonly key: string }>();
   for (let number = 0; number < count; number++) backlog.add({ number, kind: 'put', key: `${number % keys}` });
   const order: number[] = [];
   for (let { next } = backlog; next !== undefined; { next } = backlog) {
     backlog.serve(next);
-    if (isInVain(order.push(next.number))) backlog.onAbandoned();
+    if (isAbandoned(order.push(next.number))) backlog.onAbandoned();
   }
   return order;
 }
@@ -67,8 +67,8 @@ test('a backlog is served from both ends in linear time, and each operation is s
   // The baseline is a backlog of the same length, because a shorter one would fit in the CPU caches. A linear search
   // for each operation would take hundreds of times as long.
   const count = 50_000;
-  const serve = (isInVain: boolean): Promise<number> =>
-    timeOf(async () => assert.equal(new Set(served(count, () => isInVain)).size, count));
+  const serve = (isAbandoned: boolean): Promise<number> =>
+    timeOf(async () => assert.equal(new Set(served(count, () => isAbandoned)).size, count));
   const [inOrderMs, bothMs] = [await serve(false), await serve(true)];
   assert.ok(bothMs < 15 * inOrderMs, `${bothMs} ms, and ${inOrderMs} ms from one end`);
 });

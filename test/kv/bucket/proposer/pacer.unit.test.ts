@@ -1,7 +1,7 @@
 /** Tests how an acceptor queues the requests of a node behind a large reply to that node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GO_ON, Pacer } from '../../../../kv/bucket/acceptor/pacer.ts';
+import { RESUME, Pacer } from '../../../../kv/bucket/acceptor/pacer.ts';
 import type { RequestBatch } from '../../../../kv/bucket/wire.ts';
 import { nameAtom, type Atom } from '../../../../runtime/term/atom.ts';
 import { makePid } from '../../../../runtime/term/pid.ts';
@@ -10,18 +10,23 @@ import { inProcess } from '../../../kit/scheduler.ts';
 const [ASKER, OTHER] = [nameAtom('asker@h'), nameAtom('other@h')];
 const [LARGE, REST, MALFORMED] = [-1, -2, -3];
 
-const batchOf = (ticket: number, node: Atom = ASKER, bytes = 0): RequestBatch =>
-  ({ ticket, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
+const batchOf = (nonce: number, node: Atom = ASKER, bytes = 0): RequestBatch =>
+  ({ nonce: nonce, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
 
-function afterLarge(what: string, isConnected: boolean, act: (pacer: Pacer) => void, expected: number[]): void {
+function testAfterLargeReply(
+  what: string,
+  isConnected: boolean,
+  act: (pacer: Pacer) => void,
+  expected: number[],
+): void {
   test(what, (t) =>
     inProcess((self, { outside }) => {
       t.mock.method(outside, 'nodes', () => (isConnected ? [ASKER] : []));
       const answered: number[] = [];
-      const pacer = new Pacer(self, ({ ticket }) => {
-        if (ticket === MALFORMED) throw new Error('malformed');
-        answered.push(ticket);
-        return ticket === LARGE ? batchOf(REST) : undefined;
+      const pacer = new Pacer(self, ({ nonce: nonce }) => {
+        if (nonce === MALFORMED) throw new Error('malformed');
+        answered.push(nonce);
+        return nonce === LARGE ? batchOf(REST) : undefined;
       });
       pacer.take(batchOf(LARGE));
       act(pacer);
@@ -31,43 +36,43 @@ function afterLarge(what: string, isConnected: boolean, act: (pacer: Pacer) => v
   );
 }
 
-function askAround(pacer: Pacer): void {
+function askFromBothNodes(pacer: Pacer): void {
   pacer.take(batchOf(1));
   pacer.take(batchOf(2, OTHER));
-  pacer.goOn(ASKER);
+  pacer.resume(ASKER);
   pacer.take(batchOf(3));
 }
 
-afterLarge('queued requests keep their order, and requests from other nodes do not wait', true, askAround, [
-  2,
-  REST,
-  1,
-  3,
-]);
-afterLarge(
+testAfterLargeReply(
+  'queued requests keep their order, and requests from other nodes do not wait',
+  true,
+  askFromBothNodes,
+  [2, REST, 1, 3],
+);
+testAfterLargeReply(
   'queued requests are dropped when their connection closes, and later requests are answered',
   false,
-  askAround,
+  askFromBothNodes,
   [2, 3],
 );
 
-function askWrongly(pacer: Pacer): void {
-  for (const ticket of [MALFORMED, 1]) pacer.take(batchOf(ticket));
-  assert.throws(() => pacer.goOn(ASKER), /malformed/);
-  pacer.goOn(ASKER);
+function sendMalformed(pacer: Pacer): void {
+  for (const nonce of [MALFORMED, 1]) pacer.take(batchOf(nonce));
+  assert.throws(() => pacer.resume(ASKER), /malformed/);
+  pacer.resume(ASKER);
 }
 
-afterLarge('a malformed request does not block the requests behind it', true, askWrongly, [REST, 1]);
+testAfterLargeReply('a malformed request does not block the requests behind it', true, sendMalformed, [REST, 1]);
 
-function askMuch(pacer: Pacer): void {
-  const taken = [1, 2, 3].map((ticket) => pacer.take(batchOf(ticket, ASKER, 40e6)));
+function sendTooMuch(pacer: Pacer): void {
+  const taken = [1, 2, 3].map((nonce) => pacer.take(batchOf(nonce, ASKER, 40e6)));
   assert.deepEqual(taken, [true, true, false]);
 }
 
-afterLarge('requests above the queue limit are dropped and do not speed up the queue', true, askMuch, []);
+testAfterLargeReply('requests above the queue limit are dropped and do not speed up the queue', true, sendTooMuch, []);
 
-for (const hasRoom of [true, false])
-  test(`queued requests resume only ${hasRoom ? 'when the connection has drained' : 'after a delay if other traffic keeps the connection full'}`, (t) =>
+for (const isDrained of [true, false])
+  test(`queued requests resume only ${isDrained ? 'when the connection has drained' : 'after a delay if other traffic keeps the connection full'}`, (t) =>
     inProcess(async (self, { outside, env }) => {
       let drain = (): void => undefined;
       t.mock.method(outside, 'drained', () => new Promise<void>((resolve) => (drain = resolve)));
@@ -76,7 +81,7 @@ for (const hasRoom of [true, false])
       for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => env.yieldTurn(resolve));
       mock.restore();
       assert.equal(await self.receive({ timeoutMs: 0, otherwise: null }), null);
-      if (hasRoom) drain();
+      if (isDrained) drain();
       else mock.calls[0]?.arguments[1]?.();
-      assert.deepEqual([...((await self.receive()) as unknown[])], [GO_ON, ASKER]);
+      assert.deepEqual([...((await self.receive()) as unknown[])], [RESUME, ASKER]);
     })());

@@ -8,13 +8,13 @@ import { test, type TestContext } from 'node:test';
 import { kv, startQuorate, Versions, type Quorate, type StoreError } from '../../../../kv/index.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { eventually, withInside } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../../kit/cluster-inside.ts';
 import { kvOf } from '../../kit/bound.ts';
 
 const add = (count: number | null): number => (count ?? 0) + 1;
 const times = <T>(length: number, one: () => Promise<T>): Promise<T[]> => Promise.all(Array.from({ length }, one));
 const codeOf = ({ code, outcome }: StoreError): string => `${code} ${outcome}`;
-const PATIENCE = { timeoutMs: 60_000 };
+const LONG_TIMEOUT = { timeoutMs: 60_000 };
 
 async function start(t: TestContext, ...numbers: number[]): Promise<[Quorate, ...Quorate[]]> {
   const peers = numbers.map((number) => `n${number}@127.0.0.1`);
@@ -36,11 +36,11 @@ test('each update in a burst runs its function at most twice, and a shared signa
     listeners = Math.max(listeners, getEventListeners(signal, 'abort').length);
     return add(count);
   };
-  const counts = await times(300, () => kv.update('key', counted, { ...PATIENCE, signal }));
+  const counts = await times(300, () => kv.update('key', counted, { ...LONG_TIMEOUT, signal }));
   assert.equal(new Set(counts).size, 300);
   assert.ok(runs <= 600, `${runs} runs`);
   assert.deepEqual([listeners, getEventListeners(signal, 'abort').length], [1, 0]);
-  await times(300, () => Versions.append('log', 'line', PATIENCE));
+  await times(300, () => Versions.append('log', 'line', LONG_TIMEOUT));
   assert.equal((await Versions.latest('log'))?.ver, 300);
 });
 
@@ -48,18 +48,18 @@ test('a queued update writes nothing if it is aborted, times out or its node sto
   const [quorate] = await start(t, 1);
   await kv.update('key', add);
   const aborting = new AbortController();
-  const before = times(2000, () => kv.update('key', add, PATIENCE));
+  const before = times(2000, () => kv.update('key', add, LONG_TIMEOUT));
   const late = kv.update('key', add, { timeoutMs: 5 }).catch(codeOf);
   const aborted = kv.update('key', add, { signal: aborting.signal }).catch(codeOf);
-  const after = kv.update('key', add, PATIENCE);
+  const after = kv.update('key', add, LONG_TIMEOUT);
   assert.equal(await late, 'timeout not-applied');
   aborting.abort();
   assert.equal(await aborted, 'aborted not-applied');
   await before;
   assert.equal(await after, 2002);
-  const cut = times(20_000, () => kv.update('key', add, PATIENCE).catch(codeOf));
+  const interrupted = times(20_000, () => kv.update('key', add, LONG_TIMEOUT).catch(codeOf));
   await quorate.stop();
-  assert.equal((await cut).at(-1), 'stopped not-applied');
+  assert.equal((await interrupted).at(-1), 'stopped not-applied');
 });
 
 test('an update that waits for a quorum does not keep another update from failing with no_quorum', async (t) => {
@@ -68,17 +68,17 @@ test('an update that waits for a quorum does not keep another update from failin
   await second?.stop();
   await eventually(() => first.status?.hasQuorum === false);
   const aborting = new AbortController();
-  const patient = kvOf(first).update('key', add, { ...PATIENCE, noQuorum: 'retry', signal: aborting.signal });
+  const retrying = kvOf(first).update('key', add, { ...LONG_TIMEOUT, noQuorum: 'retry', signal: aborting.signal });
   await assert.rejects(kvOf(first).update('key', add), { code: 'no_quorum' });
   aborting.abort();
-  await assert.rejects(patient, { code: 'aborted' });
+  await assert.rejects(retrying, { code: 'aborted' });
 });
 
 test('a burst of appends on the thread of the bucket is not announced all at once', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     await quorate.ready();
-    const burst = times(500, () => Versions.append('log', 'line', PATIENCE));
+    const burst = times(500, () => Versions.append('log', 'line', LONG_TIMEOUT));
     let most = 0;
     for (let top = 0; top < 500;) {
       const head = await kv.get<{ done: number; open: number[] }>(tuple(atom('$versions'), 'log'));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Caller } from '../../../../kv/coordination/actors/caller.ts';
 import { Actor, actors, type ActorClass, type Actors, type ActorState, type ActorStub } from '../../../../kv/index.ts';
-import { accepted, encodeValue } from '../../../../kv/key.ts';
+import { unwrapChecked, encodeValue } from '../../../../kv/key.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
 import { errorWith } from '../../../kit/errors.ts';
@@ -114,7 +114,7 @@ test('a remote caller cannot reach the constructor, the helpers, the hook or the
     await n2.run(() => actors(TYPE, Order).get('a').add());
     await n1.run(async (self) => {
       const caller = new Caller(innerOf(self).scheduler, TYPE);
-      const args = accepted('test', encodeValue([]));
+      const args = unwrapChecked('test', encodeValue([]));
       for (const method of targets)
         await assert.rejects(caller.call({ key: 'a', method, args }, 1000), { code: 'no_method' });
       assert.equal(await caller.call({ key: 'a', method: 'read', args }, 1000), 10);

@@ -51,7 +51,7 @@ export class Counter extends Actor {
   }
 }
 
-export interface Scene<A extends Actor> {
+export interface ActorFixture<A extends Actor> {
   readonly cluster: TestCluster;
   readonly subjects: Actors<A>;
   /** Returns a stub whose calls are made on the given node. */
@@ -64,14 +64,15 @@ export interface Scene<A extends Actor> {
 export function simulateActors<A extends Actor>(
   Class: ActorClass<A>,
   options: Omit<TestClusterOptions, 'program'> & { readonly actors?: ActorsOptions },
-  body: (scene: Scene<A>) => Promise<void>,
+  body: (scene: ActorFixture<A>) => Promise<void>,
 ): Promise<void> {
   const { actors: actorsOptions, ...clusterOptions } = options;
   let subjects: Actors<A>;
   const program = (): void => void (subjects = actors(TYPE, Class, actorsOptions));
   return simulate({ ...clusterOptions, program }, async (cluster) => {
-    const on: Scene<A>['on'] = (node, key = 'a', callOptions = {}) => stubOn(node, subjects.get(key, callOptions));
-    const byRole: Scene<A>['byRole'] = async (key = 'a') => {
+    const on: ActorFixture<A>['on'] = (node, key = 'a', callOptions = {}) =>
+      stubOn(node, subjects.get(key, callOptions));
+    const byRole: ActorFixture<A>['byRole'] = async (key = 'a') => {
       const owner = cluster.node(await cluster.nodes[0].run(() => subjects.pid(key)));
       return [owner, ...cluster.nodes.filter((node) => node !== owner)] as [TestNode, TestNode, TestNode];
     };

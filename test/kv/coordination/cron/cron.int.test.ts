@@ -13,7 +13,7 @@ import {
 import { realEnv } from '../../../../runtime/env.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram } from '../../../kit/programs.ts';
-import { eventually, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
 
 const EVERY_MS = 200;
 
@@ -49,7 +49,7 @@ const hasDetails =
 const on = <T>({ node }: Quorate, fn: () => Promise<T>): Promise<T> => node.run(fn);
 
 test('each tick runs once, on whichever node comes first', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     // On a busy machine, a run can take longer than the interval.
     const runs = await startOn(nodes, { overlap: 'queue' });
@@ -67,7 +67,7 @@ test('each tick runs once, on whichever node comes first', async () => {
   });
 });
 
-async function crashDuringJob(cluster: InsideCluster, options: ScheduleOptions): Promise<readonly [Ran[], Quorate]> {
+async function crashDuringJob(cluster: InProcessCluster, options: ScheduleOptions): Promise<readonly [Ran[], Quorate]> {
   const nodes = await cluster.startSettledWith({ leaseMs: 2000 }, 1, 2, 3);
   const isFirst = ({ attempt }: ScheduledRun): boolean => attempt === 1;
   const runs = await startOn(nodes, options, (run) => (isFirst(run) ? new Promise(() => undefined) : 'done'), 60_000);
@@ -80,7 +80,7 @@ async function crashDuringJob(cluster: InsideCluster, options: ScheduleOptions):
 }
 
 test('a run whose node died is reported and does not run again', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [runs, other] = await crashDuringJob(cluster, {});
     const past = async (): Promise<unknown> => (await on(other, cron.list))[0]?.past.map(({ outcome }) => outcome);
     await eventually(async () => String(await past()) === 'died');
@@ -90,7 +90,7 @@ test('a run whose node died is reported and does not run again', async () => {
 });
 
 test("with onDeath: 'again' another node runs the tick, with the same id", async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [runs] = await crashDuringJob(cluster, { onDeath: 'again' });
     await eventually(() => runs.length === 2);
     const [first, second] = runs as [Ran, Ran];
@@ -102,7 +102,7 @@ test("with onDeath: 'again' another node runs the tick, with the same id", async
 });
 
 test('a node that stops aborts its job and waits for it, and the other nodes continue', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     const ended: string[] = [];
     const runs = await startOn(nodes, { overlap: 'queue' }, async ({ tick, signal }) => {
@@ -126,7 +126,7 @@ test('a node that stops aborts its job and waits for it, and the other nodes con
 });
 
 test("with overlap: 'replace' the previous run is aborted, and the next run starts after it", async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     let running = 0;
     const runs = await startOn(nodes, { overlap: 'replace' }, async ({ signal }) => {
@@ -143,7 +143,7 @@ test("with overlap: 'replace' the previous run is aborted, and the next run star
 });
 
 test('the latest plan applies to all nodes, a pause stops the ticks, and errors are recorded', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [first, second, third] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     const runs = await startOn([first], {}, undefined, '0 0 1 1 *');
     await eventually(async () => (await on(first, cron.list)).length === 1);
@@ -172,7 +172,7 @@ test('the latest plan applies to all nodes, a pause stops the ticks, and errors 
 });
 
 test('any thrown value ends the run as failed, and later runs start', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const unreadable = Object.defineProperty(new Error(), 'message', {
       get: () => {
@@ -209,7 +209,7 @@ test('any thrown value ends the run as failed, and later runs start', async () =
 });
 
 test('a job that exceeds its timeout is aborted and fails, and starting its name again replaces it', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const reasons: unknown[] = [];
     const hangs: Job = ({ signal }) =>
@@ -234,7 +234,7 @@ test('a job that exceeds its timeout is aborted and fails, and starting its name
 });
 
 test('a running instance recreates a schedule that was removed', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate]);
     for (const count of [1, 4]) {
@@ -246,7 +246,7 @@ test('a running instance recreates a schedule that was removed', async () => {
 });
 
 test('cron.run rejects if the schedule is removed during the run', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const runs = await startOn([quorate], {}, () => new Promise(() => undefined), 60_000);
     const run = on(quorate, () => cron.run('job'));
@@ -277,7 +277,7 @@ test('the OS process exits immediately after its node has stopped during a job',
 });
 
 test('stop waits for the run in progress, and no further run starts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     let free: () => void = () => undefined;
     const runs: string[] = [];
@@ -296,7 +296,7 @@ test('stop waits for the run in progress, and no further run starts', async () =
 });
 
 test('a job that stops its own schedule or requests its next run does not deadlock', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const refused: unknown[] = [];
     const again: Job = () => cron.run('job').catch((error: unknown) => refused.push(error));
@@ -321,7 +321,7 @@ test('a job that stops its own schedule or requests its next run does not deadlo
 });
 
 test('a due tick runs within seconds after the clock was set or the machine slept', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     let aheadMs = 0;
     const env = { ...realEnv, systemTime: () => realEnv.systemTime() + aheadMs };
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1, env }, 1)) as [Quorate];
@@ -346,7 +346,7 @@ test('a due tick runs within seconds after the clock was set or the machine slep
 });
 
 test('once: one caller runs the function, all get its result, and the next caller retries a failure', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await cluster.startSettled(1, 2, 3);
     let tries = 0;
     const migrate = (): Promise<number> => {
@@ -363,7 +363,7 @@ test('once: one caller runs the function, all get its result, and the next calle
 });
 
 test('an invalid argument is refused with its path', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
     const start = (...args: unknown[]): Promise<unknown> =>
       node.run(() => (cron as (...given: unknown[]) => unknown)(...args));

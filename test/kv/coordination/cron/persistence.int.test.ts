@@ -5,7 +5,7 @@ import type { ScheduleRecord } from '../../../../kv/coordination/cron/record.ts'
 import { recordKeyOf } from '../../../../kv/coordination/cron/register.ts';
 import { registersAt } from '../../../../kv/coordination/service/remote-registers.ts';
 import { cron, type Scheduled, type ScheduledRun } from '../../../../kv/index.ts';
-import { presentScheduler } from '../../../../kv/common/scheduler.ts';
+import { currentScheduler } from '../../../../kv/common/scheduler.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { revertTo } from '../../kit/resets.ts';
 import { logged } from './logged.ts';
@@ -120,7 +120,7 @@ test('a malformed record is logged and replaced, and the schedule continues', ()
     await cluster.until(() => runs > 0);
     for (const corrupt of CORRUPTIONS) {
       await n1.run(async () => {
-        await registersAt(presentScheduler()).change(recordKeyOf('job'), (stored) =>
+        await registersAt(currentScheduler()).change(recordKeyOf('job'), (stored) =>
           corrupt(stored?.value as ScheduleRecord),
         );
         await cron.list();

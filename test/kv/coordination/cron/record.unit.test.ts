@@ -7,7 +7,7 @@ import {
   decide,
   DUE_MAX,
   end,
-  giveBack,
+  requeue,
   manualTick,
   canTake,
   nextTickMs,
@@ -159,12 +159,12 @@ function runRandomly(seed: number, plan: Partial<Plan>): void {
   };
   for (let [nowMs, claim] = [0, 0]; claim < 200; claim++) {
     nowMs += random() * (random() < 0.02 ? 200_000 : 800);
-    const who = claimOf(Math.ceil(random() * 3), claim);
+    const claimant = claimOf(Math.ceil(random() * 3), claim);
     const at = nowMs;
-    change((before) => take(decide(before, at), who, at));
-    const run = runOf(record, who);
+    change((before) => take(decide(before, at), claimant, at));
+    const run = runOf(record, claimant);
     if (run !== undefined) {
-      open.set(claim, who);
+      open.set(claim, claimant);
       started.set(run.id, (started.get(run.id) ?? 0) + 1);
     }
     for (const [key, one] of open) {
@@ -174,7 +174,7 @@ function runRandomly(seed: number, plan: Partial<Plan>): void {
       const dice = random();
       if (dice < 0.1) started.set(id, (started.get(id) ?? 1) - 1);
       change((before) =>
-        dice < 0.1 ? giveBack(before, one, at) : end(before, one, dice < 0.3 ? 'died' : 'done', null, at),
+        dice < 0.1 ? requeue(before, one, at) : end(before, one, dice < 0.3 ? 'died' : 'done', null, at),
       );
     }
     assert.equal(record.running.length, open.size);
@@ -199,7 +199,7 @@ test('in any order of changes, no tick runs twice, and runs overlap only if that
 test('a replaced run does not run again, whether it had started or not', () => {
   const taken = take(decide(createRecord({ overlap: 'replace', onDeath: 'again' }), 1010), claimOf(1), 1010);
   assert.deepEqual(due(end(decide(begin(taken, claimOf(1), 1010), 2010), claimOf(1), 'died', null, 2500)), [2000]);
-  assert.deepEqual(due(giveBack(decide(decide(taken, 2010), 3010), claimOf(1), 3500)), [3000]);
+  assert.deepEqual(due(requeue(decide(decide(taken, 2010), 3010), claimOf(1), 3500)), [3000]);
 });
 
 test('a record whose next tick is not a valid date is malformed', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEASE_MS_DEFAULT } from '../../../../kv/coordination/leases/lease.ts';
 import { withLock } from '../../../../kv/index.ts';
-import { heapKept } from '../../../kit/heap.ts';
+import { retainedHeap } from '../../../kit/heap.ts';
 import { isSoak } from '../../../kit/soak.ts';
 import { countOperations, withWorld } from '../../kit/lease-world.ts';
 
@@ -19,13 +19,13 @@ test('a node with many locks makes one write per renewal, and one write frees th
     const taken = countOperations(context);
     // The sweep that follows the start of a node reads every lock.
     await world.advance(70_000);
-    const [heapBefore, cpuBefore] = [heapKept(), cpuMs()];
+    const [heapBefore, cpuBefore] = [retainedHeap(), cpuMs()];
     let held = 0;
     const keep = (): Promise<never> => ((held += 1), new Promise(() => undefined));
     world.quorate(1).node.spawn(() => Promise.allSettled(Array.from({ length: LOCKS }, (_, i) => withLock(i, keep))));
     await world.until(() => held === LOCKS);
     await world.advance(5000);
-    const bytesPerLock = Math.round((heapKept() - heapBefore) / LOCKS);
+    const bytesPerLock = Math.round((retainedHeap() - heapBefore) / LOCKS);
     context.diagnostic(`${LOCKS} locks: ${cpuMs() - cpuBefore} ms of CPU, ${bytesPerLock} bytes each on three nodes`);
     const acquiring = taken();
     assert.equal(acquiring.otherWrites, LOCKS);

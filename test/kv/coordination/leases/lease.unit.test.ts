@@ -113,7 +113,7 @@ test('lock tokens continue above the old ones after a new bootstrap', () =>
   withWorld({}, async (world) => {
     const [id, before] = [world.quorate(1).status?.cluster, await lateToken(world, 1)];
     for (const site of world.sites) world.crash(site, true);
-    for (const site of world.sites) site.folders.clear();
+    for (const site of world.sites) site.directories.clear();
     await world.startReady(1, 2, 3);
     assert.notEqual(world.quorate(1).status?.cluster, id);
     const after = await tokenOn(world, 1);

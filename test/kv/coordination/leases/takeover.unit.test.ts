@@ -100,7 +100,7 @@ for (const isSameDirectory of [true, false]) {
     withWorld({ optionsOf: () => ({ leaseMs: 60_000 }) }, async (world) => {
       const waiter = await contend(world, 2);
       world.crash(world.site(1), true);
-      if (!isSameDirectory) world.site(1).folders.clear();
+      if (!isSameDirectory) world.site(1).directories.clear();
       world.start(world.site(1));
       const ms = await msUntilGranted(world, waiter);
       if (isSameDirectory) assertBetween(ms, 0, 500);

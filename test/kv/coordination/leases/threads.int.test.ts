@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { kv, locks, Paxtor, startQuorate, withLock, type Quorate } from '../../../../kv/index.ts';
 import { drainLocks } from '../../../../kv/node/coordination.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
-import { heapKept } from '../../../kit/heap.ts';
+import { retainedHeap } from '../../../kit/heap.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 import { until } from '../../../kit/wait.ts';
@@ -81,13 +81,13 @@ test('a lock is kept under a flood of writes and lock requests on real threads',
 test('a node acquires, keeps and releases 100,000 locks on real threads', { skip: unlessSoak }, async (context) => {
   const [n1] = (await startNodes(context, {})) as [Quorate];
   const count = 100_000;
-  const [heapBefore, startedMs] = [heapKept(), performance.now()];
+  const [heapBefore, startedMs] = [retainedHeap(), performance.now()];
   const elapsed = (): string => `${Math.round(performance.now() - startedMs)} ms`;
   const releases: (() => void)[] = [];
   const keep = (): Promise<void> => new Promise((resolve) => releases.push(resolve));
   const done = n1.node.run(() => Promise.all(Array.from({ length: count }, (_, i) => withLock(i, keep))));
   await Promise.race([done, until(() => releases.length === count, 'all locks', 600_000)]);
-  context.diagnostic(`held after ${elapsed()}, ${Math.round((heapKept() - heapBefore) / count)} bytes each`);
+  context.diagnostic(`held after ${elapsed()}, ${Math.round((retainedHeap() - heapBefore) / count)} bytes each`);
   for (const release of releases) release();
   await done;
   context.diagnostic(`released after ${elapsed()}`);

@@ -5,7 +5,7 @@ import { Cluster, kv, leader, Paxtor, withLock, type Hold, type Quorate } from '
 import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 import { holding } from '../../kit/lock-requests.ts';
 import { forceReset, revertTo } from '../../kit/resets.ts';
 
@@ -26,7 +26,7 @@ for (const clusterSize of [1, 3])
     }));
 
 test('a holder with a longer lease than the members stops when it learns that they have restarted empty', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const options = { clusterSize: 1, storage: 'memory', leaseMs: 1000 } as const;
     const [member] = (await cluster.startSettledWith(options, 1)) as [Quorate];
     const client = await cluster.start(2, { clusterSize: 1, peers: [cluster.name(1)], leaseMs: 700_000 });

@@ -14,12 +14,12 @@ function testOnNode(name: string, fn: (self: Self) => Promise<void>): void {
   test(name, () => simulate({ nodes: 1 }, ({ nodes: [n1] }) => n1.run(fn)));
 }
 
-const WAYS: Readonly<Record<string, () => Promise<Hold>>> = {
+const ACQUISITIONS: Readonly<Record<string, () => Promise<Hold>>> = {
   'a leader': async () => (await leader.campaign('leader', null)).hold,
   'a lock': () => Paxtor.lock('lock'),
 };
 
-for (const [what, take] of Object.entries(WAYS))
+for (const [what, take] of Object.entries(ACQUISITIONS))
   testOnNode(`the signal of ${what} aborts when its process crashes, but not when it is released`, async (self) => {
     let first: Hold | undefined;
     const pid = self.spawn(async () => {

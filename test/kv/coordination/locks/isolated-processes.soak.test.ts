@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Paxtor, startQuorate, withLock, type Hold, type Quorate } from '../../../../kv/index.ts';
-import { takeAway } from '../../../../kv/coordination/locks/query.ts';
+import { forceRelease } from '../../../../kv/coordination/locks/query.ts';
 import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
 import { Exit, isDown, type LocalNode, type Pid, type Self } from '../../../../runtime/index.ts';
 import { Threads } from '../../../../runtime/node/threads.ts';
@@ -47,9 +47,9 @@ test('an isolated holder in an endless loop is terminated with its thread when i
 
 /** Resolves when an isolated process works under the lock `job`; `size` measures its progress. */
 async function startWork(t: TestContext, self: Self, how: string): Promise<{ pid: Pid; size: () => number }> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-work-'));
-  t.after(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
-  const file = join(folder, 'work');
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-work-'));
+  t.after(() => rmSync(directory, { recursive: true, maxRetries: 5 }));
+  const file = join(directory, 'work');
   const size = (): number => statSync(file, { throwIfNoEntry: false })?.size ?? 0;
   const pid = await self.spawn(module, 'workUnderLock', [how, file], { isolated: true });
   await until(() => size() > 0);
@@ -165,7 +165,7 @@ test('a holder survives a block of its own thread, but loses the lock in time if
 
 const ENDS: Record<string, (node: LocalNode, self: Self, top: Pid) => unknown> = {
   'it is killed': (_node, self, top) => self.exit(top, Exit.kill),
-  'its lock is lost': () => takeAway('singleton', 'tree', 0, () => undefined),
+  'its lock is lost': () => forceRelease('singleton', 'tree', 0, () => undefined),
   'the lock server dies while the thread of its first caller is blocked': async (node) => {
     await node.spawn(RACING, 'holdFor', [Infinity], { thread: 2 });
     node.killThread(node.systemThread);

@@ -5,10 +5,10 @@ import { kv, Paxtor, withLock, withLocks, type Hold, type Quorate } from '../../
 import type { StoreError } from '../../../../kv/index.ts';
 import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { isDown } from '../../../../runtime/index.ts';
-import { setFollower, type Step } from '../../../../runtime/process/tracing.ts';
+import { setTraceHooks, type TraceStep } from '../../../../runtime/process/tracing.ts';
 import { times } from '../../../kit/soak.ts';
 import { beforeTimer, until } from '../../../kit/wait.ts';
-import { settled, withInside } from '../../kit/cluster-inside.ts';
+import { settled, withCluster } from '../../kit/cluster-inside.ts';
 import { block, holding, never, request, sleep, TIMES } from '../../kit/lock-requests.ts';
 
 const { leaseMs, renewMs, validMs, stopMs } = TIMES;
@@ -224,10 +224,10 @@ test('a lock that reaches withLocks after another one was lost is released', (t)
     n1.run(async () => {
       // A tracer stands between the grant and the caller, and can delay it.
       const slowly = (hold: unknown): Promise<unknown> => sleep(1000).then(() => hold);
-      const follow = <T>({ key }: Step, fn: () => T): T =>
+      const follow = <T>({ key }: TraceStep, fn: () => T): T =>
         key?.() === 'b' ? (Promise.resolve(fn()).then(slowly) as T) : fn();
-      setFollower({ follow, carry: () => undefined });
-      t.after(() => setFollower(null));
+      setTraceHooks({ trace: follow, currentContext: () => undefined });
+      t.after(() => setTraceHooks(null));
       setTimeout(() => void steal('a'), 500);
       await assert.rejects(withLocks(['a', 'b'], never), { code: 'lock_lost' });
       await sleep(2000);
@@ -237,7 +237,7 @@ test('a lock that reaches withLocks after another one was lost is released', (t)
 
 /** With `threads: 0`, a blocked main thread also stops the renewals. */
 function withBlockableNode(ownLeaseMs: number, fn: () => Promise<void>): Promise<void> {
-  return withInside(async (cluster) => {
+  return withCluster(async (cluster) => {
     const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1, leaseMs: ownLeaseMs }, 1)) as [Quorate];
     await node.run(fn);
   });
@@ -273,7 +273,7 @@ test('a function does not start if other code has blocked the thread beyond the 
   }));
 
 test('non-voting nodes that cannot reach each other hand over and steal locks promptly', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const portOf = (name: string): number => 41_000 + Number(/\d+/.exec(name)?.[0]);
     const startMember = (n: number): Promise<Quorate> => cluster.start(n, { listen: { port: portOf(String(n)) } });
     await settled(...(await Promise.all([1, 2, 3].map(startMember))));

@@ -56,8 +56,8 @@ test('holders do not overlap when a member is replaced while the holder loses it
   simulate({ nodes: 7, clusterSize: 5, seeds: times(12), latencyMs }, async (cluster) => {
     const first = await holding(cluster.node('n7'), 'lock');
     const second = await request(cluster.node('n1'), 'lock');
-    const cutOff = ['n3', 'n4', 'n5'];
-    for (const name of cutOff) {
+    const unreachable = ['n3', 'n4', 'n5'];
+    for (const name of unreachable) {
       cluster.cut('n7', name);
       await cluster.advance((cluster.random() * leaseMs) / 2);
     }
@@ -66,7 +66,7 @@ test('holders do not overlap when a member is replaced while the holder loses it
     await cluster.node('n1').run(replace);
     await cluster.advance(cluster.random() * leaseMs);
     cluster.heal();
-    for (const name of cutOff) cluster.cut('n7', name);
+    for (const name of unreachable) cluster.cut('n7', name);
     await cluster.advance(4 * leaseMs);
     assert.ok(isExclusive(first, second));
     assert.equal([first, second].filter(({ hold }) => hold?.state === 'held').length, 1);

@@ -128,8 +128,8 @@ test('a call outside of a process is refused with a hint to use withLock', () =>
 
 test('a call from a timer is refused while its process waits in a receive', () =>
   on(1, async (self) => {
-    const tell = (result: unknown): void => self.send(self.pid, result);
-    setTimeout(() => void Paxtor.lock(newKey()).then(tell, ({ code }: StoreError) => tell(code)));
+    const report = (result: unknown): void => self.send(self.pid, result);
+    setTimeout(() => void Paxtor.lock(newKey()).then(report, ({ code }: StoreError) => report(code)));
     assert.equal(await self.receive(), 'no_process');
   }));
 

@@ -5,11 +5,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { locks, Paxtor, type Quorate, type WebLock } from '../../../../kv/index.ts';
 import { boundTo, startCaller } from '../../kit/bound.ts';
 import { until } from '../../../kit/wait.ts';
-import { InsideCluster } from '../../kit/cluster-inside.ts';
+import { InProcessCluster } from '../../kit/cluster-inside.ts';
 
 type Locks = typeof locks;
 
-const cluster = new InsideCluster();
+const cluster = new InProcessCluster();
 let nodes: readonly Quorate[] = [];
 /** Two clients of each implementation: two nodes of the cluster, or the manager of Node.js twice. */
 const managers: Record<string, readonly [Locks, Locks]> = {};

@@ -13,9 +13,9 @@ import {
   Transition,
 } from '../../../../supervisors/index.ts';
 import { errorWith } from '../../../kit/errors.ts';
-import { InsideCluster } from '../../kit/cluster-inside.ts';
+import { InProcessCluster } from '../../kit/cluster-inside.ts';
 
-const cluster = new InsideCluster();
+const cluster = new InProcessCluster();
 let node: Quorate;
 
 before(async () => {

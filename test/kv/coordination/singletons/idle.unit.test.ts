@@ -77,8 +77,8 @@ test('a call that arrives during terminate reaches the next instance', () =>
 
 test('a singleton waits for the call that started it, even if the call takes longer than idleMs to arrive', () =>
   simulate({ latencyMs: [30, 40] }, async ({ nodes: [n1] }) => {
-    const far = Paxtor.name('far', Where, { idleMs: 20, placement: () => 'n2@127.0.0.1' });
-    await n1.run(() => Where.call(far, null));
+    const remote = Paxtor.name('far', Where, { idleMs: 20, placement: () => 'n2@127.0.0.1' });
+    await n1.run(() => Where.call(remote, null));
   }));
 
 test('a process that the start function has put on another node ignores idleMs, and stops with its supervisor', () =>
@@ -90,8 +90,8 @@ test('a process that the start function has put on another node ignores idleMs, 
         return pid;
       };
       const spec = { id: 'far', start };
-      const far = await Paxtor.whereis(Paxtor.name('far', spec, { idleMs: 1 }));
-      assert.equal(await self.receive(isDown(self.monitor(far)), { timeoutMs: 3000, otherwise: null }), null);
+      const remote = await Paxtor.whereis(Paxtor.name('far', spec, { idleMs: 1 }));
+      assert.equal(await self.receive(isDown(self.monitor(remote)), { timeoutMs: 3000, otherwise: null }), null);
 
       const supervisor = await Supervisor.startLink({ children: [Paxtor.childSpec('far child', spec)] });
       await sleep(1000);

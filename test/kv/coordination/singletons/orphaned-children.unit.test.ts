@@ -24,27 +24,27 @@ function stubborn(to: Pid, isEverStarted = true): ChildSpec {
 }
 let child: AbortSignal;
 
-const hear = (self: Self, word: string): Promise<unknown> => self.receive((message) => message === word);
+const receiveEvent = (self: Self, event: string): Promise<unknown> => self.receive((message) => message === event);
 const inner = (to: Pid): ChildSpec => Supervisor.childSpec({ children: [stubborn(to)] }, { shutdown: 'brutalKill' });
 
 const MOMENTS: Record<string, (self: Self, top: Pid) => Promise<unknown>> = {
   'while it starts a child': (self, top) => {
     DynamicSupervisor.startChild(top, stubborn(self.pid, false)).catch(ignore);
-    return hear(self, 'running');
+    return receiveEvent(self, 'running');
   },
   'while it ends a child': async (self, top) => {
     const pid = await DynamicSupervisor.startChild(top, stubborn(self.pid));
     DynamicSupervisor.terminateChild(top, pid as Pid).catch(ignore);
-    return hear(self, 'signaled');
+    return receiveEvent(self, 'signaled');
   },
   'while it shuts down': async (self, top) => {
     await DynamicSupervisor.startChild(top, stubborn(self.pid));
     Supervisor.stop(top).catch(ignore);
-    return hear(self, 'signaled');
+    return receiveEvent(self, 'signaled');
   },
   'after it has killed a supervisor': async (self, top) => {
     await DynamicSupervisor.terminateChild(top, (await DynamicSupervisor.startChild(top, inner(self.pid))) as Pid);
-    return hear(self, 'signaled');
+    return receiveEvent(self, 'signaled');
   },
 };
 
@@ -66,6 +66,6 @@ test('no child survives a start that has failed', () =>
     const children = [inner(self.pid), { id: 'fails', start: () => assert.fail('no luck') }];
     const spec = { id: 'top', start: () => Supervisor.startLink({ children }) };
     await assert.rejects(Paxtor.whereis(Paxtor.name('fails', spec, { placement: 'local' })), /no luck/);
-    await hear(self, 'running');
+    await receiveEvent(self, 'running');
     assert.equal(child.aborted, true);
   }));

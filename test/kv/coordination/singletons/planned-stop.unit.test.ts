@@ -17,7 +17,7 @@ interface Entry {
   readonly workMs: number;
 }
 
-const PATIENT = { timeoutMs: 60_000 };
+const LONG_TIMEOUT = { timeoutMs: 60_000 };
 
 /** The lines that all instances have begun to write, in order. */
 let written: string[] = [];
@@ -113,7 +113,7 @@ for (const [when, start] of Object.entries(DEPARTURES)) {
       const log = recordLog(cluster);
       const lines = Array.from({ length: 20 }, (_, i) => String(i));
       const write = (line: string): Promise<Pid> =>
-        Diary.call(diary, { line, workMs: line === '0' ? 3000 : 1 }, PATIENT);
+        Diary.call(diary, { line, workMs: line === '0' ? 3000 : 1 }, LONG_TIMEOUT);
       const calls = cluster.node('n2').run(() => Promise.all(lines.map(write)));
       await cluster.until(() => written.length === 1);
       const [pids] = await Promise.all([calls, leave()]);
@@ -134,9 +134,9 @@ test('a call that outlasts the shutdown time is killed and not repeated, but the
     const [n1, n2] = cluster.nodes;
     const log = recordLog(cluster);
     await n1.run(() => Paxtor.whereis(diary));
-    const slow = n2.run(() => Diary.call(diary, { line: 'slow', workMs: 30_000 }, PATIENT));
+    const slow = n2.run(() => Diary.call(diary, { line: 'slow', workMs: 30_000 }, LONG_TIMEOUT));
     await cluster.until(() => written.length === 1);
-    const waiting = n2.run(() => Diary.call(diary, { line: 'waiting', workMs: 1 }, PATIENT));
+    const waiting = n2.run(() => Diary.call(diary, { line: 'waiting', workMs: 1 }, LONG_TIMEOUT));
     await Promise.all([assert.rejects(slow, { code: 'exit' }), waiting, cluster.stop(n1)]);
     assert.deepEqual(written, ['slow', 'waiting']);
     assert.equal(log.all('singleton_killed').length, 1);

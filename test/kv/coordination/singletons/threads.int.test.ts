@@ -10,7 +10,7 @@ import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
 import { Where } from './kit.ts';
 
-const PATIENT = { timeoutMs: 60_000 };
+const LONG_TIMEOUT = { timeoutMs: 60_000 };
 const onThread = { id: 'far', start: { server: Where, thread: 2 } };
 
 /** Only the first node has worker threads. */
@@ -29,7 +29,7 @@ async function startNodes(t: TestContext, clusterSize: number): Promise<[Quorate
 test('links and monitors see lock_lost when a singleton on another thread loses its lease', async (t) => {
   const [first, ...others] = await startNodes(t, 3);
   await first.node.run(async (self) => {
-    const pid = await Paxtor.whereis(Paxtor.name('far', onThread, { ...PATIENT, placement: 'local' }));
+    const pid = await Paxtor.whereis(Paxtor.name('far', onThread, { ...LONG_TIMEOUT, placement: 'local' }));
     assert.equal(pidThread(pid), 2);
     self.trapExit(true);
     self.link(pid);
@@ -43,12 +43,12 @@ test('links and monitors see lock_lost when a singleton on another thread loses 
 test('a singleton starts again after its thread was killed', async (t) => {
   const [{ node }] = await startNodes(t, 1);
   await node.run(async (self) => {
-    const name = Paxtor.name('far', onThread, PATIENT);
+    const name = Paxtor.name('far', onThread, LONG_TIMEOUT);
     const pid = await Paxtor.whereis(name);
     const ref = self.monitor(pid);
     node.killThread(2);
     await self.receive(isDown(ref));
-    const next = await Where.call(name, null, PATIENT);
+    const next = await Where.call(name, null, LONG_TIMEOUT);
     assert.ok(!next.equals(pid));
     assert.equal(pidThread(next), 2);
   });
@@ -58,12 +58,12 @@ test('a singleton on another thread leaves the calls behind its backlog to the n
   const [{ node }] = await startNodes(t, 1);
   await node.run(async () => {
     const spec = { id: 'far', start: { module: Tally.module, exported: 'Tally', args: ['slow'], thread: 2 } };
-    const name = Paxtor.name('far', spec, PATIENT);
+    const name = Paxtor.name('far', spec, LONG_TIMEOUT);
     const supervisor = await Supervisor.startLink({ children: [Paxtor.childSpec('far', spec)] });
     await until(async () => (await Paxtor.lookup(name)) !== undefined);
     await Tally.call(name, 100);
     for (let i = 0; i < 100; i++) Tally.cast(name, 1);
-    const [count] = await Promise.all([Tally.call(name, 1, PATIENT), Supervisor.stop(supervisor)]);
+    const [count] = await Promise.all([Tally.call(name, 1, LONG_TIMEOUT), Supervisor.stop(supervisor)]);
     assert.equal(count, 1);
   });
 });

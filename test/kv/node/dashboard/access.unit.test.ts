@@ -1,15 +1,15 @@
 /** The dashboard's access control for reads and for actions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { judge, type AccessRules, type Asked } from '../../../../kv/node/dashboard/access.ts';
+import { checkAccess, type AccessRules, type AccessRequest } from '../../../../kv/node/dashboard/access.ts';
 
 const TOKEN = 'a-secret-of-some-length';
 const RULES: AccessRules = { token: TOKEN, hosts: ['ops.example.com'], mayAct: false };
 const ACTING: AccessRules = { ...RULES, mayAct: true };
 
 /** Returns the allowed path, or the HTTP status of the refusal. */
-function outcome(asked: Partial<Asked>, rules: AccessRules = RULES): string | number {
-  const access = judge({ method: 'GET', headers: { host: '127.0.0.1:9000' }, ...asked }, rules);
+function outcome(asked: Partial<AccessRequest>, rules: AccessRules = RULES): string | number {
+  const access = checkAccess({ method: 'GET', headers: { host: '127.0.0.1:9000' }, ...asked }, rules);
   return access.ok ? access.path : access.status;
 }
 

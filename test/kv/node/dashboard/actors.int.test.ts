@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors, type Quorate } from '../../../../kv/index.ts';
 import type {
-  ActorsAnswer,
+  ActorsResponse,
   ObservedActor,
-  ProcessesAnswer,
-  TreesAnswer,
+  ProcessesResponse,
+  TreesResponse,
 } from '../../../../kv/node/dashboard/answers.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startInstances } from '../external/store.ts';
-import { eventually, PATIENT, withInside } from '../../kit/cluster-inside.ts';
+import { eventually, LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
 
 class Note extends Actor {
   state = { text: '' };
@@ -41,8 +41,8 @@ async function checkListing(quorate: Quorate): Promise<void> {
     await notes.get('anna').expire(3_600_000);
     return notes.pid('anna');
   });
-  await eventually(async () => (await ask<ActorsAnswer>('actors')).shown[0]?.node === null);
-  const { shown, partialTypes } = await ask<ActorsAnswer>('actors');
+  await eventually(async () => (await ask<ActorsResponse>('actors')).shown[0]?.node === null);
+  const { shown, partialTypes } = await ask<ActorsResponse>('actors');
   assert.deepEqual(
     shown.map((one) => [one.type, one.key, one.node, one.state, one.timers.shown.map(({ name }) => name)]),
     [
@@ -57,7 +57,7 @@ async function checkListing(quorate: Quorate): Promise<void> {
 }
 
 test('the dashboard lists active and inactive actors, and sends a large state only on request', () =>
-  withInside(async (cluster) => checkListing((await cluster.startSettledWith(PATIENT, 1, 2, 3))[0] as Quorate)));
+  withCluster(async (cluster) => checkListing((await cluster.startSettledWith(LONG_LEASE, 1, 2, 3))[0] as Quorate)));
 
 test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {
   const [first, second] = await startInstances(t, 2, { postgres: (await PostgresServer.start(t)).url });
@@ -66,32 +66,32 @@ test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres(
 });
 
 test('the dashboard samples a large set of actors, finds the others by key, and shows activations below their host', () =>
-  withInside(async (cluster) => {
-    const quorate = await cluster.start(1, { ...PATIENT, clusterSize: 1 });
+  withCluster(async (cluster) => {
+    const quorate = await cluster.start(1, { ...LONG_LEASE, clusterSize: 1 });
     const ask = await openDashboard(quorate);
     const keys = Array.from({ length: 1050 }, (_, i) => `key-${i}.`);
     await quorate.ready();
     await quorate.node.run(() => Promise.all(keys.map((key) => notes.get(key).write(key))));
-    const { total, shown, partialTypes } = await ask<ActorsAnswer>('actors');
+    const { total, shown, partialTypes } = await ask<ActorsResponse>('actors');
     assert.deepEqual([total, shown.length, partialTypes], [1000, 200, ['note']]);
     // Each search matches a tenth of the sample, which fits into one answer.
     const sampled = new Set<string>();
     for (let digit = 0; digit < 10; digit++)
-      for (const { key } of (await ask<ActorsAnswer>(`actors?find=${digit}.`)).shown) sampled.add(key);
+      for (const { key } of (await ask<ActorsResponse>(`actors?find=${digit}.`)).shown) sampled.add(key);
     const other = keys.find((key) => !sampled.has(key));
     assert.deepEqual(
-      (await ask<ActorsAnswer>(`actors?find=${other}`)).shown.map(({ state }) => state),
+      (await ask<ActorsResponse>(`actors?find=${other}`)).shown.map(({ state }) => state),
       [`{ text: "${other}" }`],
     );
 
-    const { nodes } = await ask<TreesAnswer>('trees');
+    const { nodes } = await ask<TreesResponse>('trees');
     const host = nodes[0]?.trees?.find(({ runs }) => runs === 'actors("note")');
     assert.equal((host?.children.length ?? 0) + (host?.more ?? 0), keys.length);
     assert.match(host?.children[0]?.name ?? '', /^note\("key-\d+\."\)$/);
-    const all = await ask<ProcessesAnswer>('processes?by=memory');
+    const all = await ask<ProcessesResponse>('processes?by=memory');
     assert.ok(
       all.shown.some(({ name, runs, groupSize }) => name === null && runs === 'Note' && groupSize === keys.length),
     );
-    const [found] = (await ask<ProcessesAnswer>('processes?find=key-7.')).shown;
+    const [found] = (await ask<ProcessesResponse>('processes?find=key-7.')).shown;
     assert.deepEqual([found?.name, found?.runs], ['note("key-7.")', 'Note']);
   }));

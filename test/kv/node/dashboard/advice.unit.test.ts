@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
-import type { Happening, MemberState, ObservedNode, StoreStatus } from '../../../../kv/node/dashboard/answers.ts';
+import type { NodeEvent, MemberState, ObservedNode, StoreStatus } from '../../../../kv/node/dashboard/answers.ts';
 
 function status(states: readonly MemberState[], more: Partial<StoreStatus> = {}): StoreStatus {
   const members = states.map((state, i) => ({ name: `n${i + 1}@h`, state }));
@@ -24,7 +24,7 @@ function status(states: readonly MemberState[], more: Partial<StoreStatus> = {})
 
 /** A node whose event log says that `subject` went down at `atMs`. */
 function losing(subject: string, atMs: number): ObservedNode {
-  const down = { kind: 'down', subject, atMs } as Happening;
+  const down = { kind: 'down', subject, atMs } as NodeEvent;
   return {
     node: 'n1@h',
     failure: null,

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { BrowserContext, Page } from 'playwright-core';
-import type { ClusterAnswer } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse } from '../../../../kv/node/dashboard/answers.ts';
 import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
-import { PATIENT } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE } from '../../kit/cluster-inside.ts';
 import { ClusterProgram, NodeProgram } from '../../kit/cluster-program.ts';
 import { enlarged, VIEWS } from './kit.ts';
 
@@ -20,7 +20,7 @@ const program = new URL('./shop-program.js', import.meta.url);
 
 /** Starts three nodes that have data for every view, and a dashboard on the first. */
 async function openShop(test: TestContext): Promise<{ readonly nodes: readonly Shop[]; readonly url: string }> {
-  const cluster = await ClusterProgram.create({ threads: 0, logger: false, ...PATIENT }, { program });
+  const cluster = await ClusterProgram.create({ threads: 0, logger: false, ...LONG_LEASE }, { program });
   test.after(() => cluster.end());
   const nodes = (await Promise.all([1, 2, 3].map((number) => cluster.start(number)))) as unknown as Shop[];
   const url = (await nodes[0]?.ask('observe', { actions: true })) as string;
@@ -170,7 +170,7 @@ test('fifty nodes with long names fit the screen', { skip }, async (t) => {
     // The node has already stopped if a request arrives at the end of the test.
     const response = await route.fetch().catch(() => null);
     if (response === null) return route.abort();
-    return route.fulfill({ json: enlarged((await response.json()) as ClusterAnswer, 20, 30) });
+    return route.fulfill({ json: enlarged((await response.json()) as ClusterResponse, 20, 30) });
   });
   await page.goto(url);
   await page.getByText('quorum, 20 of 20').first().waitFor();
@@ -219,7 +219,7 @@ for (const [name, mode] of Object.entries(MODES))
     const nodes: Shop[] = [];
     t.after(() => Promise.all(nodes.map((node) => node.kill())));
     for (const options of await mode.options(t, temporaryDirectory(t))) {
-      nodes.push(new NodeProgram({ threads: 0, logger: false, ...PATIENT, ...options }, { program }));
+      nodes.push(new NodeProgram({ threads: 0, logger: false, ...LONG_LEASE, ...options }, { program }));
       await nodes.at(-1)?.started();
     }
     await Promise.all(nodes.map((node, i) => node.ask('shop', i + 1)));

@@ -3,32 +3,32 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, startQuorate, type Quorate } from '../../../../kv/index.ts';
 import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
-import type { NodeFigures } from '../../../../kv/node/dashboard/answers.ts';
+import type { NodeReport } from '../../../../kv/node/dashboard/answers.ts';
 import { Collector } from '../../../../kv/node/dashboard/collect.ts';
 import { treesOf } from '../../../../kv/node/dashboard/trees.ts';
 import { Supervisor } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 import { createTestNode } from '../../../supervisors/kit.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 
 const ALONE = { clusterSize: 1 };
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 
-async function figuresOf({ node }: Quorate): Promise<NodeFigures> {
-  const heard = await new Collector(node.scheduler, () => node.name).ask<NodeFigures>(node.name, { kind: 'report' });
-  assert.ok(heard.ok);
-  return heard.value;
+async function reportOf({ node }: Quorate): Promise<NodeReport> {
+  const result = await new Collector(node.scheduler, () => node.name).ask<NodeReport>(node.name, { kind: 'report' });
+  assert.ok(result.ok);
+  return result.value;
 }
 
 test('a node without a quorum reports that to the dashboard', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first, ...others] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
     await first.ready();
     await Promise.all(others.map((one) => cluster.crash(one)));
     await until(() => first.status?.connected === 1);
-    const advice = adviceFor((await figuresOf(first)).status, [], 0);
+    const advice = adviceFor((await reportOf(first)).status, [], 0);
     assert.deepEqual(
       advice.map(({ code, level }) => [code, level]),
       [['no_quorum', 'error']],
@@ -45,16 +45,16 @@ test('a blocked store thread is reported as a lost quorum, and does not block me
   await until(() => !quorate.health().ready, undefined, 30_000);
   assert.match(await quorate.metricsText(), /^quorate_quorum 0$/m);
   assert.deepEqual(reasonCodes(quorate), ['store_thread_blocked']);
-  assert.equal((await figuresOf(quorate)).status?.conditions[0]?.code, 'store_thread_blocked');
+  assert.equal((await reportOf(quorate)).status?.conditions[0]?.code, 'store_thread_blocked');
   quorate.node.killThread(thread);
 });
 
 test('a dashboard poll does not reset the loop delay of the next scrape, and scrapes include manually started buckets', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, ALONE);
     const [stats] = await quorate.node.stats();
     t.mock.method(quorate.node, 'stats', async () => [{ ...stats, loopDelayMs: 99_000 }], { times: 1 });
-    await figuresOf(quorate);
+    await reportOf(quorate);
     const delay = /^quorate_loop_delay_seconds\S+ 99$/m;
     assert.match(await quorate.metricsText(), delay);
     assert.doesNotMatch(await quorate.metricsText(), delay);

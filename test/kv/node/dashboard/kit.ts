@@ -1,5 +1,5 @@
 /** The expected content of each view, and a fake cluster that is larger than a test can start. */
-import type { ClusterAnswer, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
 
 interface Shown {
   readonly view: string;
@@ -21,7 +21,7 @@ export const VIEWS: readonly Shown[] = [
 ];
 
 /** Scales a response up to the given numbers of voters and non-voting nodes, which are copies of the first node. */
-export function enlarged(answer: ClusterAnswer, members: number, nonVoters: number): ClusterAnswer {
+export function enlarged(answer: ClusterResponse, members: number, nonVoters: number): ClusterResponse {
   const [first] = answer.nodes;
   const { status } = answer;
   if (first?.report == null || status?.configuration == null) return answer;

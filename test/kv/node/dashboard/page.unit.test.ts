@@ -1,13 +1,13 @@
 /** The dashboard's pure functions: formatting, rates, merged events, size estimates and the query cache. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterAnswer, Happening, NodeFigures, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
-import { Fresh } from '../../../../kv/node/dashboard/fresh.ts';
+import type { ClusterResponse, NodeEvent, NodeReport, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
+import { QueryCache } from '../../../../kv/node/dashboard/fresh.ts';
 import { sizeOf } from '../../../../kv/node/dashboard/size-of.ts';
 import { bytes, count, duration, millis, shortNames, when } from '../../../../kv/node/dashboard/page/format.ts';
-import { History, within } from '../../../../kv/node/dashboard/page/history.ts';
+import { History, quantile } from '../../../../kv/node/dashboard/page/history.ts';
 import { linkTo, readRoute } from '../../../../kv/node/dashboard/page/route.ts';
-import { tellAll } from '../../../../kv/node/dashboard/page/tell.ts';
+import { mergeEvents } from '../../../../kv/node/dashboard/page/tell.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 
 test('numbers, sizes and times are formatted with their units', () => {
@@ -21,7 +21,7 @@ test('numbers, sizes and times are formatted with their units', () => {
 });
 
 test('common cron expressions are described in English, and others are shown unchanged', () => {
-  const words: readonly (readonly [string | number, string])[] = [
+  const cases: readonly (readonly [string | number, string])[] = [
     ['0 6 * * *', 'every day at 06:00'],
     ['*/5 * * * *', 'every 5 minutes'],
     ['30 8 * * 1-5', 'Monday to Friday at 08:30'],
@@ -33,7 +33,7 @@ test('common cron expressions are described in English, and others are shown unc
     ['0 6 * 1 *', '0 6 * 1 *'],
     ['@daily', '@daily'],
   ];
-  for (const [given, said] of words) assert.equal(when(given), said);
+  for (const [given, expected] of cases) assert.equal(when(given), expected);
 });
 
 test('the short name of a node is the part that makes it unique', () => {
@@ -57,18 +57,18 @@ test('a link restores the view and its parameters', () => {
 
 test('a quantile is interpolated between the bounds of the histogram', () => {
   const bounds = [1, 10, 100];
-  assert.equal(within([], bounds, 0.5), null);
-  assert.equal(within([10, 0, 0, 0], bounds, 0.5), 0.5);
-  assert.equal(within([98, 0, 2, 0], bounds, 0.99), 55);
-  assert.equal(within([0, 0, 0, 4], bounds, 0.5), 150);
+  assert.equal(quantile([], bounds, 0.5), null);
+  assert.equal(quantile([10, 0, 0, 0], bounds, 0.5), 0.5);
+  assert.equal(quantile([98, 0, 2, 0], bounds, 0.99), 55);
+  assert.equal(quantile([0, 0, 0, 4], bounds, 0.5), 150);
 });
 
-function answer(nowAtMs: number, counts: number, busyMs: number): ClusterAnswer {
+function answer(nowAtMs: number, counts: number, busyMs: number): ClusterResponse {
   const operations = [{ kind: 'put', count: counts, failed: 0, totalMs: 0, durations: [counts] }];
   const threads = [{ thread: 0, processes: 1, heapUsedBytes: 5, busyMs, loopDelayMs: 1 }];
-  const report = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeFigures;
+  const report = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeReport;
   const nodes = [{ node: 'n1', report, failure: null, reportedAtMs: nowAtMs }];
-  return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterAnswer;
+  return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterResponse;
 }
 
 test('rates are computed from counters, and a restart of a node does not make them negative', () => {
@@ -80,26 +80,26 @@ test('rates are computed from counters, and a restart of a node does not make th
     [4000, 5, 500],
   ] as const)
     history.add(answer(atMs, counts, busyMs));
-  const rates = history.moments.map((one) => one.rates?.put);
+  const rates = history.samples.map((one) => one.rates?.put);
   // A repeated report keeps the previous rate instead of yielding 0.
   assert.deepEqual(rates, [undefined, 10, 10, 0]);
   assert.deepEqual(
-    history.moments.map(({ busy }) => busy['n1']),
+    history.samples.map(({ busy }) => busy['n1']),
     [undefined, 0.25, 0.25, 0],
   );
 });
 
-function line(kind: Happening['kind'], subject: string, atMs: number, text = ''): Happening {
+function line(kind: NodeEvent['kind'], subject: string, atMs: number, text = ''): NodeEvent {
   const blank = { isError: true, stack: [], supervisor: null, child: null, durationMs: null };
   return { ...blank, kind, subject, atMs, text, number: atMs };
 }
 
-const node = (name: string, ...events: Happening[]): ObservedNode =>
+const node = (name: string, ...events: NodeEvent[]): ObservedNode =>
   ({ node: name, report: { events }, failure: null, reportedAtMs: 0 }) as unknown as ObservedNode;
 
 test('a node loss that two nodes report is one event, and so are the repeated crashes of a process', () => {
   const crashes = [1, 2, 3].map((i) => line('crash', 'mailer', i * 60_000, 'refused'));
-  const told = tellAll(
+  const merged = mergeEvents(
     [
       node(
         'n1',
@@ -112,7 +112,7 @@ test('a node loss that two nodes report is one event, and so are the repeated cr
     10,
   );
   assert.deepEqual(
-    told.map(({ kind, subject, times }) => [kind, subject, times]),
+    merged.map(({ kind, subject, times }) => [kind, subject, times]),
     [
       ['down', 'n3', 1],
       ['down', 'n3', 1],
@@ -122,14 +122,14 @@ test('a node loss that two nodes report is one event, and so are the repeated cr
 });
 
 test('a summary of stalls shows the worst one, and a stall in progress is listed separately', () => {
-  const begin = (atMs: number): Happening => line('stall', 'thread 0', atMs);
-  const stall = (atMs: number, durationMs: number): Happening[] => [
+  const begin = (atMs: number): NodeEvent => line('stall', 'thread 0', atMs);
+  const stall = (atMs: number, durationMs: number): NodeEvent[] => [
     begin(atMs),
     { ...begin(atMs + durationMs), durationMs },
   ];
   const n1 = node('n1', ...stall(0, 600), ...stall(60_000, 4000), ...stall(120_000, 700), begin(180_000));
   const summary = (...nodes: ObservedNode[]): unknown[] =>
-    tellAll(nodes, 10).map((one) => [one.node, one.atMs, one.durationMs, one.times]);
+    mergeEvents(nodes, 10).map((one) => [one.node, one.atMs, one.durationMs, one.times]);
   assert.deepEqual(summary(n1), [
     ['n1', 180_000, null, 1],
     ['n1', 120_700, 4000, 3],
@@ -161,13 +161,13 @@ test('the size of a large dictionary is cached between calls', () => {
 });
 
 test('concurrent callers share one query, and a failed query is not cached', async () => {
-  const fresh = new Fresh(realEnv, 10_000);
-  let looks = 0;
-  const look = async (): Promise<number> => (looks += 1);
-  assert.deepEqual(await Promise.all([fresh.get('a', look), fresh.get('a', look), fresh.get('b', look)]), [1, 1, 2]);
-  assert.equal(await fresh.get('a', look), 1);
-  await assert.rejects(fresh.get('c', () => Promise.reject(new Error('no'))));
-  assert.equal(await fresh.get('c', look), 3);
+  const cache = new QueryCache(realEnv, 10_000);
+  let runs = 0;
+  const query = async (): Promise<number> => (runs += 1);
+  assert.deepEqual(await Promise.all([cache.get('a', query), cache.get('a', query), cache.get('b', query)]), [1, 1, 2]);
+  assert.equal(await cache.get('a', query), 1);
+  await assert.rejects(cache.get('c', () => Promise.reject(new Error('no'))));
+  assert.equal(await cache.get('c', query), 3);
 });
 
 test('objects in a cycle are counted once', () => {

@@ -4,26 +4,26 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { cron, leader, PaxosKV, Paxtor, withLock, type ObserveOptions, type Quorate } from '../../../../kv/index.ts';
+import { cron, leader, PaxosKV, Paxtor, withLock, type DashboardOptions, type Quorate } from '../../../../kv/index.ts';
 import type {
-  ClusterAnswer,
-  KeyAnswer,
-  KeysAnswer,
-  ProcessesAnswer,
-  TreesAnswer,
-  WorkAnswer,
+  ClusterResponse,
+  KeyResponse,
+  KeysResponse,
+  ProcessesResponse,
+  TreesResponse,
+  CoordinationResponse,
 } from '../../../../kv/node/dashboard/answers.ts';
 import { Collector } from '../../../../kv/node/dashboard/collect.ts';
-import { Diary } from '../../../../kv/node/dashboard/diary.ts';
-import { OBSERVER } from '../../../../kv/node/dashboard/reporter.ts';
+import { EventLog } from '../../../../kv/node/dashboard/diary.ts';
+import { REPORTER } from '../../../../kv/node/dashboard/reporter.ts';
 import { sizeOf } from '../../../../kv/node/dashboard/size-of.ts';
 import type { Pid, Self } from '../../../../runtime/index.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
 import { GenServer, Next, Supervisor } from '../../../../supervisors/index.ts';
 import { callServer } from '../../../../supervisors/server/call.ts';
-import { heapKept } from '../../../kit/heap.ts';
-import { eventually, PATIENT, withInside } from '../../kit/cluster-inside.ts';
+import { retainedHeap } from '../../../kit/heap.ts';
+import { eventually, LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
 
 type Ask = <T>(path: string) => Promise<T>;
 
@@ -32,12 +32,12 @@ const reading =
   async <T>(path: string) =>
     (await (await fetch(`${url}data/${path}`)).json()) as T;
 
-async function withPage(
+async function withDashboard(
   fn: (nodes: readonly Quorate[], ask: Ask, url: string) => Promise<void>,
-  options: ObserveOptions = {},
+  options: DashboardOptions = {},
 ): Promise<void> {
-  await withInside(async (cluster) => {
-    const nodes = await cluster.startSettledWith(PATIENT, 1, 2, 3);
+  await withCluster(async (cluster) => {
+    const nodes = await cluster.startSettledWith(LONG_LEASE, 1, 2, 3);
     const { url } = await (nodes[0] as Quorate).observe(options);
     await fn(nodes, reading(url), url);
   });
@@ -47,8 +47,8 @@ const post = (url: string, action: object): Promise<Response> =>
   fetch(`${url}do`, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(action) });
 
 test('the dashboard reports all nodes, and marks a node that is down', () =>
-  withPage(async ([, , third], ask) => {
-    const before = await ask<ClusterAnswer>('cluster?from=n2@127.0.0.1');
+  withDashboard(async ([, , third], ask) => {
+    const before = await ask<ClusterResponse>('cluster?from=n2@127.0.0.1');
     assert.deepEqual(
       before.nodes.map(({ node, failure }) => [node, failure]),
       [1, 2, 3].map((i) => [`n${i}@127.0.0.1`, null]),
@@ -63,7 +63,7 @@ test('the dashboard reports all nodes, and marks a node that is down', () =>
     }
     await third?.node.stop();
     let after = before;
-    await eventually(async () => (after = await ask<ClusterAnswer>('cluster')).advice.length > 0);
+    await eventually(async () => (after = await ask<ClusterResponse>('cluster')).advice.length > 0);
     assert.deepEqual(after.nodes.at(-1)?.failure, 'disconnected');
     assert.equal(after.advice[0]?.code, 'members_missing');
     const events = after.nodes[0]?.report?.events ?? [];
@@ -71,24 +71,24 @@ test('the dashboard reports all nodes, and marks a node that is down', () =>
   }));
 
 test('long keys are listed in a few bytes each', () =>
-  withPage(async ([first], ask) => {
+  withDashboard(async ([first], ask) => {
     for (const end of 'ab') await first?.node.run(() => PaxosKV.put('x'.repeat(100_000) + end, 1));
-    const { shown } = await ask<KeysAnswer>('keys');
+    const { shown } = await ask<KeysResponse>('keys');
     assert.ok(JSON.stringify(shown).length < 1000);
     assert.equal(new Set(shown.map(({ id }) => id)).size, 2);
-    assert.match((await ask<KeyAnswer>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
+    assert.match((await ask<KeyResponse>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
   }));
 
 test('the dashboard lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
-  withPage(async ([first], ask) => {
+  withDashboard(async ([first], ask) => {
     const { node } = first as Quorate;
     await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
     for (let i = 0; i < 210; i++) await node.run(() => PaxosKV.put(`other ${i}`, i));
-    const found = await ask<KeysAnswer>('keys?find=BASKET');
+    const found = await ask<KeysResponse>('keys?find=BASKET');
     assert.deepEqual([found.total, found.shown[0]?.name], [1, '["basket", 7]']);
-    const all = await ask<KeysAnswer>('keys');
+    const all = await ask<KeysResponse>('keys');
     assert.deepEqual([all.total, all.shown.length], [211, 200]);
-    const key = await ask<KeyAnswer>(`key?id=${found.shown[0]?.id}`);
+    const key = await ask<KeyResponse>(`key?id=${found.shown[0]?.id}`);
     assert.deepEqual([key.value, key.until], ['{ apples: 2 }', [{ kind: 'node', what: 'n1@127.0.0.1' }]]);
     assert.ok(
       key.members.length === 3 && key.members.every(({ state }) => state === 'committed' || state === 'accepted'),
@@ -103,12 +103,12 @@ test('the dashboard lists keys with their lifetimes and replicas, locks, electio
       await self.receive();
     });
     await node.run(() => void cron('report', '0 6 * * *', () => undefined));
-    let work: WorkAnswer | null = null;
+    let work: CoordinationResponse | null = null;
     await eventually(async () => {
-      work = await ask<WorkAnswer>('work');
+      work = await ask<CoordinationResponse>('work');
       return work.waiting === 1 && work.schedules.total === 1 && work.leaders.shown[0]?.value != null;
     });
-    const { locks, leaders, schedules } = work as unknown as WorkAnswer;
+    const { locks, leaders, schedules } = work as unknown as CoordinationResponse;
     assert.deepEqual(
       [locks.shown[0]?.name, locks.shown[0]?.holders[0]?.node, locks.shown[0]?.waiting],
       ['invoices', 'n1@127.0.0.1', 1],
@@ -131,7 +131,7 @@ class Mailer extends GenServer<string, never, string> {
 }
 
 test('the dashboard shows supervision trees, crashes, processes by memory and the state of a process', () =>
-  withPage(async ([, second], ask) => {
+  withDashboard(async ([, second], ask) => {
     const { node } = second as Quorate;
     const children = [{ ...Mailer.childSpec(), id: 'mailer' }];
     const tree = await node.run(async (self) => {
@@ -140,7 +140,7 @@ test('the dashboard shows supervision trees, crashes, processes by memory and th
       return pid;
     });
     const mailer = async (): Promise<string | undefined> => {
-      const { nodes } = await ask<TreesAnswer>('trees');
+      const { nodes } = await ask<TreesResponse>('trees');
       const found = nodes.find((one) => one.node === 'n2@127.0.0.1')?.trees?.find(({ name }) => name === 'orders');
       assert.deepEqual(
         [found?.kind, found?.children[0]?.child, found?.children[0]?.runs],
@@ -152,13 +152,13 @@ test('the dashboard shows supervision trees, crashes, processes by memory and th
     const [child] = await node.run((self) => Supervisor.whichChildren(tree, { self }));
     await node.run((self) => GenServer.cast(child?.pid as Pid, 'send', { self }));
     await eventually(async () => (await mailer()) !== before);
-    const { nodes } = await ask<ClusterAnswer>('cluster');
+    const { nodes } = await ask<ClusterResponse>('cluster');
     const events = nodes[1]?.report?.events ?? [];
     const crash = events.find(({ kind }) => kind === 'crash');
     assert.deepEqual([crash?.subject, crash?.text], ['Mailer', 'refused by the host']);
     assert.match(crash?.stack[0] ?? '', /handleCast/);
     assert.ok(events.some(({ kind, child: id }) => kind === 'child' && id === 'mailer'));
-    const found = await ask<ProcessesAnswer>('processes?by=memory&find=mailer');
+    const found = await ask<ProcessesResponse>('processes?by=memory&find=mailer');
     assert.deepEqual([found.total, found.shown[0]?.node], [1, 'n2@127.0.0.1']);
     const one = await ask<{ state: string } | null>(`process?node=n2@127.0.0.1&id=${found.shown[0]?.id}`);
     assert.equal(one?.state, '"an idle mailer"');
@@ -167,10 +167,10 @@ test('the dashboard shows supervision trees, crashes, processes by memory and th
   }));
 
 test('the dashboard stops processes, releases locks and runs schedules only if actions are enabled', async () => {
-  await withPage(async (_nodes, _ask, url) => {
+  await withDashboard(async (_nodes, _ask, url) => {
     assert.equal((await post(url, { kind: 'run', name: 'job' })).status, 403);
   });
-  await withPage(
+  await withDashboard(
     async ([first], ask, url) => {
       const { node } = first as Quorate;
       const act = async (action: object): Promise<unknown> =>
@@ -182,14 +182,14 @@ test('the dashboard stops processes, releases locks and runs schedules only if a
       const lost = node.run(() => withLock('stuck', () => new Promise(() => undefined)));
       lost.catch(() => undefined);
       let id: string | undefined;
-      await eventually(async () => (id = (await ask<WorkAnswer>('work')).locks.shown[0]?.id) !== undefined);
+      await eventually(async () => (id = (await ask<CoordinationResponse>('work')).locks.shown[0]?.id) !== undefined);
       assert.equal(await act({ kind: 'release', id }), true);
       await assert.rejects(lost, { code: 'lock_lost' });
       const idle = node.spawn((self) => self.receive(), { name: 'idle' });
-      const { shown } = await ask<ProcessesAnswer>('processes?find=idle');
+      const { shown } = await ask<ProcessesResponse>('processes?find=idle');
       assert.equal(await act({ kind: 'stop', node: 'n1@127.0.0.1', id: shown[0]?.id }), true);
       await eventually(() => !node.isAlive(idle));
-      const anchors = (await ask<ProcessesAnswer>('processes?find=Quorate.Anchor')).shown;
+      const anchors = (await ask<ProcessesResponse>('processes?find=Quorate.Anchor')).shown;
       const stopped = await Promise.all(anchors.map((one) => act({ kind: 'stop', node: one.node, id: one.id })));
       assert.deepEqual(stopped, [false, false, false]);
       assert.equal((await post(url, { kind: 'format the disk' })).status, 400);
@@ -207,7 +207,7 @@ const statusAs = (url: string, host: string): Promise<number | undefined> =>
   });
 
 test('the page has a content security policy, and requests without the token are refused', () =>
-  withPage(async (_nodes, _ask, url) => {
+  withDashboard(async (_nodes, _ask, url) => {
     const page = await fetch(url);
     assert.match(await page.text(), /<script type="module" src="page\.js">/);
     assert.match(
@@ -224,7 +224,7 @@ test('the page has a content security policy, and requests without the token are
   }));
 
 test('the dashboard stops with its signal, with stop() and with its node, and reports a port in use', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const quorate = await cluster.start(1, { clusterSize: 1 });
     const ending = new AbortController();
     const first = await quorate.observe({ signal: ending.signal });
@@ -234,30 +234,30 @@ test('the dashboard stops with its signal, with stop() and with its node, and re
       message: new RegExp(`:${port} `),
     });
     await assert.rejects(quorate.observe({ token: 'short' }), { code: 'badarg', message: /token must/ });
-    await assert.rejects(quorate.observe({ prot: 1 } as ObserveOptions), { code: 'badarg', message: /prot/ });
-    const isOver = async (url: string): Promise<boolean> =>
+    await assert.rejects(quorate.observe({ prot: 1 } as DashboardOptions), { code: 'badarg', message: /prot/ });
+    const isStopped = async (url: string): Promise<boolean> =>
       fetch(url).then(
         () => false,
         () => true,
       );
     ending.abort();
-    await eventually(() => isOver(first.url));
+    await eventually(() => isStopped(first.url));
     await assert.rejects(quorate.observe({ signal: ending.signal }), { code: 'aborted' });
     const again = await quorate.observe({ port: Number(port), token: false });
     assert.equal(again.url, `http://127.0.0.1:${port}/`);
     await again.stop();
-    assert.ok(await isOver(again.url));
+    assert.ok(await isStopped(again.url));
     const last = await quorate.observe();
     await quorate.stop();
-    assert.ok(await isOver(last.url));
+    assert.ok(await isStopped(last.url));
   }));
 
 test('the reporter answers valid queries from other nodes and refuses anything else', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await cluster.start(1, { clusterSize: 1 });
     const stranger = await cluster.stranger('s@127.0.0.1');
     const ask = (question: unknown): Promise<unknown> =>
-      stranger.run((self) => callServer(self, tuple2(OBSERVER, nameAtom(cluster.name(1))), question));
+      stranger.run((self) => callServer(self, tuple2(REPORTER, nameAtom(cluster.name(1))), question));
     assert.equal(((await ask({ kind: 'report' })) as { node: string }).node, cluster.name(1));
     const long = { kind: 'processes', by: 'memory', find: 'x'.repeat(10_000) };
     for (const question of [{ kind: 'stop' }, { kind: 'process' }, long, 5])
@@ -266,7 +266,7 @@ test('the reporter answers valid queries from other nodes and refuses anything e
   }));
 
 test('idle connections do not block the page, and unknown paths are client errors', () =>
-  withPage(async (_nodes, _ask, url) => {
+  withDashboard(async (_nodes, _ask, url) => {
     const strangers = Array.from({ length: 120 }, () => connect(Number(new URL(url).port), '127.0.0.1'));
     try {
       await Promise.all(
@@ -288,10 +288,10 @@ test('idle connections do not block the page, and unknown paths are client error
   }));
 
 test('the dashboard moves a singleton to another node', () =>
-  withPage(
+  withDashboard(
     async (nodes, ask, url) => {
       await Promise.all(nodes.map(({ node }) => node.run(() => Paxtor.whereis(Paxtor.name('mailer', Mailer)))));
-      const shown = async () => (await ask<WorkAnswer>('work')).singletons.shown[0];
+      const shown = async () => (await ask<CoordinationResponse>('work')).singletons.shown[0];
       const before = await shown();
       const answer = (await (await post(url, { kind: 'move', id: before?.id })).json()) as { ok: boolean };
       assert.equal(answer.ok, true);
@@ -302,7 +302,7 @@ test('the dashboard moves a singleton to another node', () =>
 
 test('data is collected only when a browser requests it', (t) => {
   const { mock } = t.mock.method(Collector.prototype, 'poll');
-  return withPage(async ([first], ask) => {
+  return withDashboard(async ([first], ask) => {
     const ticks: unknown[] = [];
     await first?.node.run(() => void cron('meanwhile', 500, ({ tick }) => ticks.push(tick)));
     assert.equal(mock.callCount(), 0);
@@ -313,16 +313,18 @@ test('data is collected only when a browser requests it', (t) => {
 });
 
 test('untrusted strings are truncated and escaped, and the truncated part is not retained', () =>
-  withPage(async ([first], ask) => {
+  withDashboard(async ([first], ask) => {
     assert.ok(first);
-    const diary = new Diary(first.node, Date.now);
-    const before = heapKept();
+    const eventLog = new EventLog(first.node, Date.now);
+    const before = retainedHeap();
     for (let i = 0; i < 10; i++)
-      diary.add({ kind: 'crash', subject: 'worker', text: JSON.stringify(String(i).repeat(1e6)) });
-    assert.ok(heapKept() - before < 3e6);
-    assert.equal(diary.lines.length, 10);
+      eventLog.add({ kind: 'crash', subject: 'worker', text: JSON.stringify(String(i).repeat(1e6)) });
+    assert.ok(retainedHeap() - before < 3e6);
+    assert.equal(eventLog.events.length, 10);
     await first.node.run(() => void cron(`x\u202ekcots`, '@daily', () => 0));
-    await eventually(async () => (await ask<WorkAnswer>('work')).schedules.shown[0]?.name === 'x\\u202ekcots');
+    await eventually(
+      async () => (await ask<CoordinationResponse>('work')).schedules.shown[0]?.name === 'x\\u202ekcots',
+    );
     const start = (self: Self): Pid => self.spawnLink((child) => child.receive());
     await first.node.run(async (self) =>
       self.unlink(await Supervisor.startLink({ children: [{ id: 'y'.repeat(1e6), start }] }, { self })),
@@ -331,7 +333,7 @@ test('untrusted strings are truncated and escaped, and the truncated part is not
   }));
 
 test('a dashboard whose signal is aborted during its start does not keep running', () =>
-  withPage(async ([first]) => {
+  withDashboard(async ([first]) => {
     const wanted = new AbortController();
     const opening = first?.observe({ signal: wanted.signal });
     queueMicrotask(() => wanted.abort());

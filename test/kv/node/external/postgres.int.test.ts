@@ -71,7 +71,7 @@ test(
 
 test('an idle instance makes at most four round trips a second', { skip }, async (t) => {
   const link = await Link.open(Math.random);
-  link.leadTo(server.port);
+  link.setTarget(server.port);
   const [a] = (await startInstances(t, 1, { postgres: urlAt(link.port) })) as [Instance];
   t.after(() => link.close());
   await hold(a);

@@ -1,7 +1,7 @@
 /** Tests that a key table behaves like a Map, whether its entries are cached or packed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { gatherPart } from '../../../../kv/bucket/listing.ts';
+import { gatherKeysPage } from '../../../../kv/bucket/listing.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { EMPTY, makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries } from '../../../../kv/paxos/entries.ts';
@@ -14,7 +14,7 @@ import { positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/sh
 import { Random } from '../../../../kv/tools/testing/random.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { realEnv } from '../../../../runtime/env.ts';
-import { heapKept } from '../../../kit/heap.ts';
+import { retainedHeap } from '../../../kit/heap.ts';
 
 function entryOf(random: Random, round: number): Entry {
   const b: Ballot = { epoch: 1, round, proposer: 2 ** 52 + random.below(5) };
@@ -33,7 +33,7 @@ function entryOf(random: Random, round: number): Entry {
   // The epoch of a chosen entry is not stored.
   const acceptedEpoch = chosen ? 0 : 1;
   const seen = random.chance(0.1) ? b : null;
-  return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, floorBefore: ZERO, seen };
+  return { promised: b, acceptedAt: b, fast: false, cell, chosen, acceptedEpoch, lowWaterBefore: ZERO, seen };
 }
 
 const sorted = (entries: Iterable<readonly [Key, Entry]>): unknown[] =>
@@ -55,7 +55,7 @@ test('a listing returns each remaining key once, even if the table changes betwe
     for (let i = 0; i < 3000; i++) table.set(`${i % 2 === 0 ? 'stays' : turns} ${i}`, entryOf(random, turns + 1));
     then();
   };
-  const { next, entries } = await gatherPart(table.from(0, Infinity), { ...realEnv, yieldTurn });
+  const { next, entries } = await gatherKeysPage(table.from(0, Infinity), { ...realEnv, yieldTurn });
   const stayed = entries.map(([key]) => key).filter((key) => key.startsWith('stays'));
   assert.deepEqual([next, stayed.length, new Set(stayed).size], [SHARDS, 3000, 3000]);
   assert.ok(turns >= 6, `${turns} turns`);
@@ -119,13 +119,13 @@ for (const [what, count, value, chosen] of [
   ['large values', 100, 500_000, true],
 ] as const) {
   test(`${what} use almost no heap`, () => {
-    const before = heapKept();
+    const before = retainedHeap();
     const table = new KeyTable();
     for (let i = 0; i < count; i++) {
       const cell = { ...EMPTY, live: true, value: Buffer.alloc(value, i).toString('latin1') };
       table.set(`k${i}`, { ...entryOf(new Random(i), 1), chosen, cell });
     }
-    const used = heapKept() - before;
+    const used = retainedHeap() - before;
     assert.ok(used < 8_000_000 && table.size === count, `${used} bytes`);
   });
 }

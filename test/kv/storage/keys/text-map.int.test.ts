@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cursor, type Frozen, type Written } from '../../../../kv/storage/keys/block.ts';
 import { TextMap } from '../../../../kv/storage/keys/text-map.ts';
 import { Random } from '../../../../kv/tools/testing/random.ts';
-import { memoryKept } from '../../../kit/heap.ts';
+import { retainedMemory } from '../../../kit/heap.ts';
 
 const written = (text: string): Written => ({ buffer: Buffer.from(text, 'latin1'), position: text.length });
 const text = (bytes: Uint8Array, start: number, end: number): string =>
@@ -47,7 +47,7 @@ test('a TextMap matches a Map through random changes, and its frozen views do no
 });
 
 test('a TextMap frees the memory of overwritten and deleted values', () => {
-  const bytes = (): number => memoryKept().arrayBuffers;
+  const bytes = (): number => retainedMemory().arrayBuffers;
   const before = bytes();
   const texts = new TextMap();
   // A few records stay among many overwrites of one key.

@@ -6,7 +6,7 @@ import { PaxosKV } from '../../../../kv/index.ts';
 import { PaxosRoles, type InstanceStatus, type ServedAcceptor } from '../../../../kv/store/roles/index.ts';
 import { encodeTerm } from '../../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 
 const { accept, ballotOf, commit, phase1, phase2, prepare, runPaxos, startAcceptors, statusOf } = PaxosRoles;
 const X = 1;
@@ -152,7 +152,7 @@ it('invalid counts and keys throw invalid_value', () => {
 });
 
 it('instanceStatus reports the state of a key on every member', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await cluster.startSettled(1, 2, 3);
     const statuses = async (key: unknown): Promise<string[]> => {
       const found = await PaxosKV.instanceStatus(key);

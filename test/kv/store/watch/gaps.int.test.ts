@@ -6,18 +6,18 @@ import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.t
 
 /** Starts a watch on n3. Returns an array that collects its values, and the kinds of its other events. */
 async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readonly unknown[]> {
-  const told: unknown[] = [];
+  const events: unknown[] = [];
   cluster.nodes[2].quorate.node.spawn(async () => {
-    for await (const event of PaxosKV.watch(what)) told.push(event.kind === 'value' ? event.value : event.kind);
+    for await (const event of PaxosKV.watch(what)) events.push(event.kind === 'value' ? event.value : event.kind);
   });
   await cluster.advance(1000);
-  return told;
+  return events;
 }
 
 for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
   test(`fencing a missing key causes no gap in a watch of ${JSON.stringify(what)}`, () =>
     simulate({ seed: 1 }, async (cluster) => {
-      const told = await watchOnThird(cluster, what);
+      const events = await watchOnThird(cluster, what);
       await cluster.nodes[0].run(() =>
         withLock('stock', async (holding) => {
           await holding.fence('apples');
@@ -25,18 +25,18 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
         }),
       );
       await cluster.advance(20_000);
-      assert.deepEqual(told, [1]);
+      assert.deepEqual(events, [1]);
     }));
 
   for (const writers of [1, 2])
     test(`continuous writes by ${writers} of the nodes cause no gap in a watch of ${JSON.stringify(what)}`, () =>
       simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
-        const told = await watchOnThird(cluster, what);
+        const events = await watchOnThird(cluster, what);
         const count = async (): Promise<void> => {
           for (let i = 0; i < 2000; i++) await kv.set('apples', i);
         };
         await Promise.all(cluster.nodes.slice(0, writers).map((node) => node.run(count)));
         await cluster.advance(1000);
-        assert.deepEqual([told.filter((one) => one === 'gap').length, told.length], [0, 2000 * writers]);
+        assert.deepEqual([events.filter((one) => one === 'gap').length, events.length], [0, 2000 * writers]);
       }));
 }

@@ -1,7 +1,7 @@
 /** Tests the flow control and memory use of watches, mainly with large values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Feed, Learned, type Fed } from '../../../../kv/bucket/learner/learner.ts';
+import { Feed, Learner, type FeedEntry } from '../../../../kv/bucket/learner/learner.ts';
 import { Batches } from '../../../../kv/bucket/proposer/batches.ts';
 import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
@@ -9,19 +9,19 @@ import type { Cell, RegisterRequest } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { afterTurn, realEnv } from '../../../../runtime/env.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
-import { memoryKept } from '../../../kit/heap.ts';
+import { retainedMemory } from '../../../kit/heap.ts';
 import { until } from '../../../kit/wait.ts';
 
 const KEY = { kind: 'key', key: 'k' } as const;
 const LARGE = 'x'.repeat(1e6);
 
-function learn(learned: Learned, round: number, value: string = LARGE): void {
+function learn(learned: Learner, round: number, value: string = LARGE): void {
   const history: Cell['history'] = [{ epoch: 1, round, proposer: 1 }];
   learned.onChosen('k', { live: true, value, history } as Cell);
 }
 
 test('a large value is sent to a few watchers per event loop turn, and not to a watcher that was removed', async () => {
-  const learned = new Learned(realEnv);
+  const learned = new Learner(realEnv);
   const sent: number[] = [];
   const feeds = Array.from({ length: 100 }, (_, i) => new Feed(KEY, 10, () => sent.push(i)));
   for (const feed of feeds) learned.add(feed);
@@ -37,53 +37,54 @@ test('a node that does not read blocks no other node, and gets a gap after its b
   t.mock.method(realEnv, 'setTimer', () => ({ cancel: () => undefined }));
   let drain = (): void => undefined;
   const drained = new Promise<void>((resolve) => (drain = resolve));
-  const learned = new Learned(realEnv, () => drained);
-  const [far, near]: [Fed[], Fed[]] = [[], []];
-  for (const all of [far, near]) {
-    const take = (list: readonly Fed[]): void => (all.push(...list), feed.taken(list.length));
-    const feed: Feed = new Feed(KEY, 1000, take, all === far ? nameAtom('far@h') : null);
+  const learned = new Learner(realEnv, () => drained);
+  const [remote, local]: [FeedEntry[], FeedEntry[]] = [[], []];
+  for (const all of [remote, local]) {
+    const take = (list: readonly FeedEntry[]): void => (all.push(...list), feed.acknowledge(list.length));
+    const feed: Feed = new Feed(KEY, 1000, take, all === remote ? nameAtom('far@h') : null);
     learned.add(feed);
   }
   for (let round = 1; round <= 100; round++) {
     learn(learned, round);
     await afterTurn(realEnv);
   }
-  await until(() => near.length === 100);
-  assert.equal(far.length, 2);
+  await until(() => local.length === 100);
+  assert.equal(remote.length, 2);
   drain();
-  await until(() => far.at(-1)?.kind === 'gap');
-  assert.ok(far.length > 60 && far.length < 80, `${far.length}`);
-  assert.deepEqual(far.slice(0, -1), near.slice(0, far.length - 1));
+  await until(() => remote.at(-1)?.kind === 'gap');
+  assert.ok(remote.length > 60 && remote.length < 80, `${remote.length}`);
+  assert.deepEqual(remote.slice(0, -1), local.slice(0, remote.length - 1));
 });
 
 test('watch events are still delivered over a connection that other traffic keeps full', async () => {
-  const learned = new Learned(realEnv, () => new Promise(() => undefined));
-  const far: Fed[] = [];
-  learned.add(new Feed(KEY, 1000, (list) => far.push(...list), nameAtom('far@h')));
+  const learned = new Learner(realEnv, () => new Promise(() => undefined));
+  const remote: FeedEntry[] = [];
+  learned.add(new Feed(KEY, 1000, (list) => remote.push(...list), nameAtom('far@h')));
   for (let round = 1; round <= 7; round++) learn(learned, round, 'x'.repeat(180_000));
-  await until(() => far.length === 7);
+  await until(() => remote.length === 7);
 });
 
 test('polling does not read an unchanged large value again, but finds a change that the learner missed', (t) =>
   simulate({ nodes: 3 }, async (cluster) => {
-    const told: number[] = [];
+    const lengths: number[] = [];
     const follow = async (): Promise<void> => {
-      for await (const event of PaxosKV.watch<string>('k')) if (event.kind === 'value') told.push(event.value.length);
+      for await (const event of PaxosKV.watch<string>('k'))
+        if (event.kind === 'value') lengths.push(event.value.length);
     };
     await cluster.node('n1').run(() => kv.set('k', LARGE));
     await cluster.node('n2').run(() => void follow());
-    await cluster.until(() => told.length === 1);
+    await cluster.until(() => lengths.length === 1);
     const { mock } = t.mock.method(Batches.prototype, 'add');
     await cluster.advance(20_000);
     assert.equal(mock.callCount(), 0);
-    t.mock.method(Learned.prototype, 'onChosen', () => undefined);
+    t.mock.method(Learner.prototype, 'onChosen', () => undefined);
     await cluster.node('n1').run(() => kv.set('k', 'small'));
     await cluster.advance(7000);
-    assert.deepEqual(told, [1e6, 5]);
+    assert.deepEqual(lengths, [1e6, 5]);
   }));
 
 test('many small values for many watchers are spread over several event loop turns', async () => {
-  const learned = new Learned(realEnv);
+  const learned = new Learner(realEnv);
   let sent = 0;
   for (let i = 0; i < 1000; i++) learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
   for (let round = 1; round <= 100; round++) learn(learned, round, 'small');
@@ -93,7 +94,7 @@ test('many small values for many watchers are spread over several event loop tur
 });
 
 test('the events that are buffered for a stalled reader are bounded in bytes', async () => {
-  const learned = new Learned(realEnv);
+  const learned = new Learner(realEnv);
   const queue = new EventQueue<number>(1000);
   let [sent, queued] = [0, 0];
   learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
@@ -106,7 +107,7 @@ test('the events that are buffered for a stalled reader are bounded in bytes', a
 });
 
 test('a learner retains only some of the large values of puts that were not chosen', async () => {
-  const learned = new Learned(realEnv);
+  const learned = new Learner(realEnv);
   const offer = (key: string, value: string = LARGE): WeakRef<Cell> => {
     const fast = { value } as Cell;
     learned.add(new Feed({ kind: 'key', key }, 1, () => undefined));
@@ -116,13 +117,13 @@ test('a learner retains only some of the large values of puts that were not chos
   const small = offer('small', '');
   const offers = Array.from({ length: 100 }, (_, i) => offer(`${i}`));
   await afterTurn(realEnv);
-  memoryKept(); // This forces a garbage collection.
+  retainedMemory(); // This forces a garbage collection.
   const kept = offers.filter((one) => one.deref() !== undefined).length;
   assert.ok(learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40, `${kept}`);
 });
 
 test('a lane that has sent few bytes is not throttled, however long the event loop turn takes', async () => {
-  const learned = new Learned({ ...realEnv, yieldTurn: () => undefined });
+  const learned = new Learner({ ...realEnv, yieldTurn: () => undefined });
   let sent = 0;
   learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
   for (let round = 1; round <= 5; round++) {

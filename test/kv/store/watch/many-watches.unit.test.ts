@@ -7,14 +7,14 @@ import { kv, PaxosKV, startQuorate } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
 import { shareRequest } from '../../../../kv/store/watch/shared-requests.ts';
-import { Tracks } from '../../../../kv/store/watch/tracks.ts';
+import { KeyTracker } from '../../../../kv/store/watch/tracks.ts';
 import { afterTurn, realEnv } from '../../../../runtime/env.ts';
 import { Next } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
 
-async function follow(what: unknown, told: unknown[]): Promise<void> {
-  for await (const event of PaxosKV.watch(what)) told.push(event.kind === 'value' ? event.value : event.kind);
+async function follow(what: unknown, events: unknown[]): Promise<void> {
+  for await (const event of PaxosKV.watch(what)) events.push(event.kind === 'value' ? event.value : event.kind);
 }
 
 test('an event for many watches is processed over several event loop turns', async (t) => {
@@ -30,11 +30,11 @@ test('an event for many watches is processed over several event loop turns', asy
   t.after(() => quorate.stop());
   await quorate.ready();
   await kv.set('k', 1);
-  const told: unknown[] = [];
-  for (let i = 0; i < 100; i++) void follow('k', told);
-  await until(() => told.length === 100);
+  const events: unknown[] = [];
+  for (let i = 0; i < 100; i++) void follow('k', events);
+  await until(() => events.length === 100);
   let [taken, inTurn, most] = [0, 0, 0];
-  t.mock.method(Tracks.prototype, 'take', () => {
+  t.mock.method(KeyTracker.prototype, 'take', () => {
     if (inTurn === 0) setImmediate(() => (inTurn = 0));
     most = Math.max(most, ++inTurn);
     taken += 1;
@@ -51,10 +51,10 @@ for (const what of [{ key: 'k' }, { prefix: 'k' }])
     simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
       await cluster.node('n1').run(() => kv.set('k', {}));
       const { mock } = t.mock.method(ProposerEngine.prototype, 'run');
-      const told: unknown[] = [];
-      await cluster.node('n2').run(() => void Array.from({ length: 100 }, () => follow(what, told)));
-      await cluster.until(() => told.length === 100);
-      assert.equal(new Set(told).size, 100);
+      const events: unknown[] = [];
+      await cluster.node('n2').run(() => void Array.from({ length: 100 }, () => follow(what, events)));
+      await cluster.until(() => events.length === 100);
+      assert.equal(new Set(events).size, 100);
       assert.ok(mock.callCount() < 10, `${mock.callCount()}`);
     }));
 
@@ -78,8 +78,8 @@ test('a caller never shares a request that started before its call, or the failu
 for (const isFeeding of [true, false])
   test(`a learner that does not reply in time is ${isFeeding ? 'kept while it feeds another watch' : 'abandoned'}`, (t) =>
     simulate({ seed: 1, nodes: 2, clusterSize: 1 }, async (cluster) => {
-      const told: unknown[] = [];
-      await cluster.node('n2').run(() => void [follow('quiet', told), follow('busy', [])]);
+      const events: unknown[] = [];
+      await cluster.node('n2').run(() => void [follow('quiet', events), follow('busy', [])]);
       await cluster.advance(1000);
       const server = LearnerServer.prototype as unknown as {
         onCall(request: unknown, from: unknown, state: unknown): unknown;
@@ -93,7 +93,7 @@ for (const isFeeding of [true, false])
       }
       mock.restore();
       await cluster.advance(3000);
-      assert.equal(told.includes('gap'), !isFeeding);
+      assert.equal(events.includes('gap'), !isFeeding);
     }));
 
 test('a queue that a gap and a value have overfilled has space again only after both were taken', async () => {
@@ -112,12 +112,12 @@ test('a value from the initial read is not reported again by a feed that lags by
     const [n1, n2] = cluster.nodes;
     await n1.run(() => Promise.all(Array.from({ length: 120 }, (_, i) => kv.set(`p${i}`, 0))));
     const key = (await n1.run(() => PaxosKV.keys({ prefix: 'p' })))[50];
-    const told: unknown[] = [];
+    const events: unknown[] = [];
     const watch = await n1.run(() => PaxosKV.watch({ prefix: 'p' }, { eventsMax: 20 })[Symbol.asyncIterator]());
     const read = async (count: number): Promise<void> => {
       for (let i = 0; i < count; i++) {
         const next = await watch.next();
-        if (next.done !== true && next.value.kind === 'value' && next.value.key === key) told.push(next.value.value);
+        if (next.done !== true && next.value.kind === 'value' && next.value.key === key) events.push(next.value.value);
       }
     };
     const write = async (value: number | null): Promise<void> => {
@@ -131,5 +131,5 @@ test('a value from the initial read is not reported again by a feed that lags by
     await write(null);
     await n1.run(() => void read(1000).catch(() => undefined));
     await cluster.advance(20_000);
-    assert.deepEqual(told, [3]);
+    assert.deepEqual(events, [3]);
   }));

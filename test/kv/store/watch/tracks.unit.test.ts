@@ -1,12 +1,12 @@
 /** Tests which events a watcher derives from the cells that it receives, and which keys a selector matches. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Feed, Learned, type Fed } from '../../../../kv/bucket/learner/learner.ts';
+import { Feed, Learner, type FeedEntry } from '../../../../kv/bucket/learner/learner.ts';
 import { createPrefix, selectsOf } from '../../../../kv/common/selector.ts';
 import { encodeKey } from '../../../../kv/key.ts';
 import { makeCell, type Draft } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../../kv/paxos/messages.ts';
-import { Tracks } from '../../../../kv/store/watch/tracks.ts';
+import { KeyTracker } from '../../../../kv/store/watch/tracks.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom } from '../../../../runtime/term/atom.ts';
 import { tuple } from '../../../../runtime/term/tuple.ts';
@@ -16,7 +16,7 @@ const dead: Draft = { live: false, value: null, bind: null };
 const live = (value: unknown): Draft => ({ live: true, value, bind: null });
 
 /** Returns the cells of a key that is changed in rounds 1, 2 and so on. The value `undefined` erases the key. */
-function line(...values: unknown[]): Cell[] {
+function cellsOf(...values: unknown[]): Cell[] {
   const cells: Cell[] = [];
   for (const [i, value] of values.entries()) {
     cells.push(makeCell(value === undefined ? dead : live(value), cells.at(-1) ?? null, ballot(i + 1)));
@@ -24,23 +24,23 @@ function line(...values: unknown[]): Cell[] {
   return cells;
 }
 
-function say(told: ReturnType<Tracks['take']>): unknown[] {
-  return told.map((one) =>
+function summarize(events: ReturnType<KeyTracker['take']>): unknown[] {
+  return events.map((one) =>
     one.kind === 'value' ? one.cell.value : one.kind === 'gap' ? `gap ${one.reason}` : 'erased',
   );
 }
 
 function watched(...cells: (Cell | null)[]): unknown[] {
-  const tracks = new Tracks();
+  const tracks = new KeyTracker();
   const [first = null, ...rest] = cells;
-  return [...say(tracks.first('k', first)), ...rest.flatMap((cell) => say(tracks.take('k', cell)))];
+  return [...summarize(tracks.first('k', first)), ...rest.flatMap((cell) => summarize(tracks.take('k', cell)))];
 }
 
 /** Returns the key and its cell, or null and the reason for a gap. */
-const flat = (one: Fed): unknown[] => (one.kind === 'gap' ? [null, one.reason] : [one.key, one.cell]);
+const flat = (one: FeedEntry): unknown[] => (one.kind === 'gap' ? [null, one.reason] : [one.key, one.cell]);
 
 describe('a watcher', () => {
-  const [a, b, c, gone, again, last] = line('a', 'b', 'c', undefined, 'again', 'last') as [
+  const [a, b, c, gone, again, last] = cellsOf('a', 'b', 'c', undefined, 'again', 'last') as [
     Cell,
     Cell,
     Cell,
@@ -88,19 +88,19 @@ describe('a watcher', () => {
   });
 
   it('does not report a second gap for the first change that it finds after a gap', () => {
-    const tracks = new Tracks();
+    const tracks = new KeyTracker();
     tracks.first('k', a);
-    tracks.open();
-    assert.deepEqual(say(tracks.take('k', c)), ['c']);
-    tracks.open();
-    assert.deepEqual(say(tracks.take('k', c)), [], 'a cell is not reported twice');
-    assert.deepEqual(say(tracks.take('k', again)), ['gap missed', 'again']);
+    tracks.markGap();
+    assert.deepEqual(summarize(tracks.take('k', c)), ['c']);
+    tracks.markGap();
+    assert.deepEqual(summarize(tracks.take('k', c)), [], 'a cell is not reported twice');
+    assert.deepEqual(summarize(tracks.take('k', again)), ['gap missed', 'again']);
   });
 });
 
 describe('a learner', () => {
-  const cells = line('a', 'b', 'c', 'd') as [Cell, Cell, Cell, Cell];
-  const fed = (learned: Learned, credit = 100): unknown[][] => {
+  const cells = cellsOf('a', 'b', 'c', 'd') as [Cell, Cell, Cell, Cell];
+  const fed = (learned: Learner, credit = 100): unknown[][] => {
     const lists: unknown[][] = [];
     learned.add(new Feed({ kind: 'key', key: 'k' }, credit, (list) => lists.push(list.flatMap(flat))));
     return lists;
@@ -110,16 +110,16 @@ describe('a learner', () => {
     ({ kind: 'accept', epoch: 1, key: 'k', ballot: ballot(r), cell, next: null }) as const;
 
   it('feeds the ancestors of a chosen cell that it saw offered, and identifies them by the history', async () => {
-    const learned = new Learned(realEnv);
+    const learned = new Learner(realEnv);
     const lists = fed(learned);
-    const stranger = makeCell(live('never chosen'), cells[0], { epoch: 1, round: 2, proposer: 9 });
+    const unchosen = makeCell(live('never chosen'), cells[0], { epoch: 1, round: 2, proposer: 9 });
     learned.onChosen('k', cells[0]);
-    learned.onProposed(accept(stranger, 2));
+    learned.onProposed(accept(unchosen, 2));
     learned.onProposed(accept(cells[1], 2));
     learned.onProposed(accept(cells[3], 4));
     learned.onChosen('k', cells[3]);
     learned.onChosen('k', cells[3]);
-    learned.forgotten('k');
+    learned.onPurged('k');
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1], 'k', cells[3], 'k', null]]);
   });
@@ -128,7 +128,7 @@ describe('a learner', () => {
     const all: Cell[] = [];
     for (let round = 1; round <= 24; round++)
       all.push(makeCell(live(round), all.at(-1) ?? null, { ...ballot(round), proposer: Math.min(round, 20) }));
-    const learned = new Learned(realEnv);
+    const learned = new Learner(realEnv);
     const lists = fed(learned);
     for (const [i, cell] of all.slice(20).entries()) learned.onProposed(accept(cell, 21 + i));
     learned.onChosen('k', all[23] as Cell);
@@ -137,7 +137,7 @@ describe('a learner', () => {
   });
 
   it('does no work for the watchers of other keys', async (t) => {
-    const learned = new Learned(realEnv);
+    const learned = new Learner(realEnv);
     const other = new Feed({ kind: 'key', key: 'other' }, 1, () => undefined);
     const used = [t.mock.method(other, 'selects'), t.mock.method(other, 'flush')];
     learned.add(other);
@@ -148,14 +148,14 @@ describe('a learner', () => {
   });
 
   it('reports an overflow gap to a slow watcher once that watcher has capacity again', async () => {
-    const learned = new Learned(realEnv);
+    const learned = new Learner(realEnv);
     const lists: unknown[][] = [];
     const feed = new Feed({ kind: 'key', key: 'k' }, 2, (list) => lists.push(list.flatMap(flat)));
     learned.add(feed);
     for (const cell of cells) learned.onChosen('k', cell);
     await turn();
     assert.deepEqual(lists, [['k', cells[0], 'k', cells[1]]]);
-    learned.flushSoon(feed).taken(2);
+    learned.flushSoon(feed).acknowledge(2);
     await turn();
     assert.deepEqual(lists[1], [null, 'overflow']);
   });
@@ -213,25 +213,25 @@ describe('a prefix', () => {
 });
 
 it('a read that is older than the last event means that the bucket restarted empty, but an older feed entry is ignored', () => {
-  const [first, second] = line('a', 'b') as [Cell, Cell];
-  const tracks = new Tracks();
+  const [first, second] = cellsOf('a', 'b') as [Cell, Cell];
+  const tracks = new KeyTracker();
   tracks.first('k', second);
-  assert.deepEqual(say(tracks.take('k', first)), []);
-  assert.deepEqual(say(tracks.read('k', first)), ['gap forgotten', 'erased', 'a']);
-  assert.deepEqual(say(tracks.read('k', first)), []);
+  assert.deepEqual(summarize(tracks.take('k', first)), []);
+  assert.deepEqual(summarize(tracks.read('k', first)), ['gap forgotten', 'erased', 'a']);
+  assert.deepEqual(summarize(tracks.read('k', first)), []);
 });
 
 describe('a listing of a prefix', () => {
-  const [one, two, ended] = line(1, 2, undefined) as [Cell, Cell, Cell];
+  const [one, two, ended] = cellsOf(1, 2, undefined) as [Cell, Cell, Cell];
 
   it('reveals a key that was created and erased unnoticed, but not a key that was erased before the watch', () => {
-    const tracks = new Tracks();
+    const tracks = new KeyTracker();
     const cells = new Map([['old', ended]]);
-    assert.deepEqual(tracks.news(cells, false), []);
+    assert.deepEqual(tracks.changedKeys(cells, false), []);
     cells.set('k', ended);
-    assert.deepEqual([tracks.news(cells, true), tracks.news(cells, true)], [[], ['k']]);
-    assert.deepEqual(say(tracks.read('k', ended)), ['gap missed', 'erased']);
-    assert.deepEqual(tracks.news(cells, true), []);
+    assert.deepEqual([tracks.changedKeys(cells, true), tracks.changedKeys(cells, true)], [[], ['k']]);
+    assert.deepEqual(summarize(tracks.read('k', ended)), ['gap missed', 'erased']);
+    assert.deepEqual(tracks.changedKeys(cells, true), []);
   });
 
   it('continues with a new incarnation that it read before the feed reported the end of the previous one', () => {
@@ -239,12 +239,12 @@ describe('a listing of a prefix', () => {
   });
 
   it('is not undone by older entries from the feed', () => {
-    const tracks = new Tracks();
+    const tracks = new KeyTracker();
     tracks.first('k', one);
-    assert.deepEqual(tracks.news(new Map(), false), ['k']);
-    assert.deepEqual(say(tracks.read('k', null)), ['gap forgotten', 'erased']);
-    assert.deepEqual(tracks.news(new Map(), false), []);
+    assert.deepEqual(tracks.changedKeys(new Map(), false), ['k']);
+    assert.deepEqual(summarize(tracks.read('k', null)), ['gap forgotten', 'erased']);
+    assert.deepEqual(tracks.changedKeys(new Map(), false), []);
     assert.deepEqual([tracks.take('k', two), tracks.take('k', ended)], [[], []]);
-    assert.deepEqual(say(tracks.take('k', makeCell(live(3), null, ballot(9)))), [3]);
+    assert.deepEqual(summarize(tracks.take('k', makeCell(live(3), null, ballot(9)))), [3]);
   });
 });

@@ -9,11 +9,11 @@ import { Exit } from '../../../../runtime/term/exit-reason.ts';
 import { float } from '../../../../runtime/term/opaque.ts';
 import { isPid, type Pid } from '../../../../runtime/term/pid.ts';
 import { tuple } from '../../../../runtime/term/tuple.ts';
-import { eventually, withInside, type InsideCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
 
 type Watching = AsyncIterableIterator<WatchEvent, undefined>;
 
-function startThree(cluster: InsideCluster): Promise<[Quorate, Quorate, Quorate]> {
+function startThree(cluster: InProcessCluster): Promise<[Quorate, Quorate, Quorate]> {
   return cluster.startSettled(1, 2, 3) as Promise<[Quorate, Quorate, Quorate]>;
 }
 
@@ -28,7 +28,7 @@ async function next(watching: Watching): Promise<WatchEvent> {
 }
 
 /** Returns the next event without its version, which depends on ballots. */
-async function told(watching: Watching): Promise<unknown> {
+async function nextSummary(watching: Watching): Promise<unknown> {
   const event = await next(watching);
   if (event.kind === 'value') return [event.key, event.value];
   return event.kind === 'erased' ? [event.key, 'erased'] : `gap: ${event.reason}`;
@@ -37,11 +37,11 @@ async function told(watching: Watching): Promise<unknown> {
 /** Starts a watch in a process on the given node. */
 function watchOn(quorate: Quorate, what: unknown): Watching {
   const events: WatchEvent[] = [];
-  let isThere: (() => void) | null = null;
+  let wake: (() => void) | null = null;
   const pid = quorate.node.spawn(async () => {
     for await (const event of PaxosKV.watch(what)) {
       events.push(event);
-      isThere?.();
+      wake?.();
     }
   });
   return {
@@ -49,7 +49,7 @@ function watchOn(quorate: Quorate, what: unknown): Watching {
       return this;
     },
     async next() {
-      while (events.length === 0) await new Promise<void>((resolve) => (isThere = resolve));
+      while (events.length === 0) await new Promise<void>((resolve) => (wake = resolve));
       return { done: false, value: events.shift() as WatchEvent };
     },
     async return() {
@@ -59,7 +59,7 @@ function watchOn(quorate: Quorate, what: unknown): Watching {
   };
 }
 
-async function killed(quorate: Quorate, name: string): Promise<void> {
+async function killAndWait(quorate: Quorate, name: string): Promise<void> {
   const before = quorate.node.whereis(name);
   assert.ok(isPid(before));
   await quorate.node.run((self) => self.exit(before, Exit.kill));
@@ -69,11 +69,11 @@ async function killed(quorate: Quorate, name: string): Promise<void> {
 const add = (value: number | null): number => (value ?? 0) + 1;
 
 test('a watch starts with the current value and reports every change in order, on every node', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startThree(cluster);
     await kv.set('config', 0);
     const all = nodes.map((node) => watchOn(node, 'config'));
-    for (const watching of all) assert.deepEqual(await told(watching), ['config', 0]);
+    for (const watching of all) assert.deepEqual(await nextSummary(watching), ['config', 0]);
     for (let i = 1; i <= 30; i++) await nodes[i % 3]?.node.run(() => kv.update<number>('config', add));
     for (const watching of all) {
       let last = 0;
@@ -88,11 +88,11 @@ test('a watch starts with the current value and reports every change in order, o
 });
 
 test('a watch misses none of many concurrent changes from all nodes', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const nodes = await startThree(cluster);
     const all = [...nodes.map((node) => watchOn(node, 'count')), watchOn(nodes[0], { prefix: 'co' })];
     await kv.update<number>('count', add);
-    for (const watching of all) assert.deepEqual(await told(watching), ['count', 1]);
+    for (const watching of all) assert.deepEqual(await nextSummary(watching), ['count', 1]);
     const changes = Array.from({ length: 45 }, (_, i) =>
       (nodes[i % 3] as Quorate).node.run(() => kv.update<number>('count', add)),
     );
@@ -100,47 +100,47 @@ test('a watch misses none of many concurrent changes from all nodes', async () =
     const last = await PaxosKV.get<number>('count');
     assert.ok(last.ok);
     for (const watching of all) {
-      for (let value = 2; value <= last.value; value++) assert.deepEqual(await told(watching), ['count', value]);
+      for (let value = 2; value <= last.value; value++) assert.deepEqual(await nextSummary(watching), ['count', value]);
       await watching.return?.();
     }
   });
 });
 
 test('a membership change that requires a state transfer of all members causes a gap', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b, c] = await startThree(cluster);
     await kv.set('key', 1);
     const watching = watchOn(a, 'key');
-    assert.deepEqual(await told(watching), ['key', 1]);
+    assert.deepEqual(await nextSummary(watching), ['key', 1]);
     await c.stop();
     await a.node.run(() => Cluster.resizeCluster(2));
-    assert.equal(await told(watching), 'gap: restarted');
+    assert.equal(await nextSummary(watching), 'gap: restarted');
     await b.node.run(() => kv.set('key', 2));
-    let event = await told(watching);
-    while (event === 'gap: restarted') event = await told(watching);
+    let event = await nextSummary(watching);
+    while (event === 'gap: restarted') event = await nextSummary(watching);
     assert.deepEqual(event, ['key', 2]);
     await watching.return?.();
   });
 });
 
 test('a watch reports the erasure of a key and its next value', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     const watching = PaxosKV.watch('session');
-    const first = told(watching);
+    const first = nextSummary(watching);
     const pid = a.node.spawn(async (self) => void (await self.receive()));
     await PaxosKV.put('session', 'open', { pid });
     assert.deepEqual(await first, ['session', 'open']);
     a.node.send(pid, 'end');
-    assert.deepEqual(await told(watching), ['session', 'erased']);
+    assert.deepEqual(await nextSummary(watching), ['session', 'erased']);
     await PaxosKV.put('session', 'again');
-    assert.deepEqual(await told(watching), ['session', 'again']);
+    assert.deepEqual(await nextSummary(watching), ['session', 'again']);
     await watching.return?.();
   });
 });
 
 test('a prefix selects strings by their beginning, tuples and arrays by their first elements', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await startThree(cluster);
     const keys = [
       'user/1',
@@ -165,7 +165,7 @@ test('a prefix selects strings by their beginning, tuples and arrays by their fi
       const later = Array.isArray(prefix) ? [...(prefix as unknown[]), 'later'] : `${String(prefix)}later`;
       const key = prefix instanceof tuple(1).constructor ? tuple(...(prefix as unknown[]), 'later') : later;
       await PaxosKV.put(key, 'later');
-      assert.deepEqual(await told(watching), [key, 'later']);
+      assert.deepEqual(await nextSummary(watching), [key, 'later']);
       await watching.return?.();
       return values.sort();
     };
@@ -177,78 +177,78 @@ test('a prefix selects strings by their beginning, tuples and arrays by their fi
 });
 
 test('a prefix watch reports keys that are created and erased', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [, b] = await startThree(cluster);
     const watching = PaxosKV.watch({ prefix: 'job/' });
-    const first = told(watching);
+    const first = nextSummary(watching);
     await b.node.run(() => PaxosKV.put('other/1', 1));
     await b.node.run(() => PaxosKV.put('job/1', 1));
     assert.deepEqual(await first, ['job/1', 1]);
     await b.node.run(() => PaxosKV.put('job/2', 2, { until: PaxosKV.now() + 50 }));
-    assert.deepEqual(await told(watching), ['job/2', 2]);
-    assert.deepEqual(await told(watching), ['job/2', 'erased']);
+    assert.deepEqual(await nextSummary(watching), ['job/2', 2]);
+    assert.deepEqual(await nextSummary(watching), ['job/2', 'erased']);
     await watching.return?.();
   });
 });
 
 test('a watch reports a gap and continues after its acceptor or learner restarts', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     await kv.set('key', 1);
     const watching = PaxosKV.watch('key');
-    assert.deepEqual(await told(watching), ['key', 1]);
+    assert.deepEqual(await nextSummary(watching), ['key', 1]);
     for (const [i, name] of ['PaxosKV.Acceptor', 'PaxosKV.Learner'].entries()) {
-      await killed(a, name);
-      assert.equal(await told(watching), 'gap: restarted');
+      await killAndWait(a, name);
+      assert.equal(await nextSummary(watching), 'gap: restarted');
       await kv.set('key', i + 2);
-      assert.deepEqual(await told(watching), ['key', i + 2]);
+      assert.deepEqual(await nextSummary(watching), ['key', i + 2]);
     }
     await watching.return?.();
   });
 });
 
 test('polling finds changes whose hints were lost, and reports the skipped changes as a gap', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await startThree(cluster);
     await kv.set('key', 1);
     const watching = PaxosKV.watch('key');
-    assert.deepEqual(await told(watching), ['key', 1]);
+    assert.deepEqual(await nextSummary(watching), ['key', 1]);
     const shared = localBucket(a.node.scheduler, 'PaxosKV');
     assert.ok(shared);
     const { learner } = shared;
     Object.assign(shared, { learner: null }); // The acceptor on this node no longer notifies its learner.
     for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
-    assert.equal(await told(watching), 'gap: missed');
-    assert.deepEqual(await told(watching), ['key', 3]);
+    assert.equal(await nextSummary(watching), 'gap: missed');
+    assert.deepEqual(await nextSummary(watching), ['key', 3]);
     Object.assign(shared, { learner });
     await watching.return?.();
   });
 });
 
 test('a gap in a prefix watch does not suppress a later gap for a key that had not changed', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a, b] = await startThree(cluster);
     await kv.set('key', 1);
     const watching = PaxosKV.watch({ prefix: 'k' });
-    assert.deepEqual(await told(watching), ['key', 1]);
-    await killed(a, 'PaxosKV.Learner');
-    assert.equal(await told(watching), 'gap: restarted');
+    assert.deepEqual(await nextSummary(watching), ['key', 1]);
+    await killAndWait(a, 'PaxosKV.Learner');
+    assert.equal(await nextSummary(watching), 'gap: restarted');
     await kv.set('kin', 1);
-    assert.deepEqual(await told(watching), ['kin', 1]);
+    assert.deepEqual(await nextSummary(watching), ['kin', 1]);
     Object.assign(localBucket(a.node.scheduler, 'PaxosKV') ?? assert.fail(), { learner: null });
     for (const value of [2, 3]) await b.node.run(() => kv.set('key', value));
     // The next event is a gap, or the value 2 if a poll ran between the two writes.
-    assert.notDeepEqual(await told(watching), ['key', 3]);
+    assert.notDeepEqual(await nextSummary(watching), ['key', 3]);
     await watching.return?.();
   });
 });
 
 test('a slow reader gets a bounded number of buffered events, then a gap, and then the current value', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     await startThree(cluster);
     await kv.set('key', 0);
     const watching = PaxosKV.watch('key', { eventsMax: 5 });
-    assert.deepEqual(await told(watching), ['key', 0]);
+    assert.deepEqual(await nextSummary(watching), ['key', 0]);
     for (let i = 1; i <= 40; i++) await kv.set('key', i);
     const values: unknown[] = [];
     for (;;) {
@@ -264,21 +264,21 @@ test('a slow reader gets a bounded number of buffered events, then a gap, and th
       values,
       values.map((_, i) => i + 1),
     );
-    assert.deepEqual(await told(watching), ['key', 40]);
+    assert.deepEqual(await nextSummary(watching), ['key', 40]);
     await watching.return?.();
   });
 });
 
 test('a watch on a non-voting node reports the changes that the members learn', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     const surplus = await cluster.start(4, { peers: [cluster.name(1)] });
     await surplus.node.run(() => PaxosKV.waitForBucket('PaxosKV', { timeoutMs: 5000 }));
     const it = watchOn(surplus, 'key');
-    const first = told(it);
+    const first = nextSummary(it);
     for (let i = 0; i < 5; i++) await a.node.run(() => kv.set('key', i));
     const seen = [await first];
-    while (JSON.stringify(seen.at(-1)) !== '["key",4]') seen.push(await told(it));
+    while (JSON.stringify(seen.at(-1)) !== '["key",4]') seen.push(await nextSummary(it));
     assert.ok(
       seen.every((one) => Array.isArray(one)),
       `unexpected gap: ${JSON.stringify(seen)}`,
@@ -288,14 +288,14 @@ test('a watch on a non-voting node reports the changes that the members learn', 
 });
 
 test('a watch ends on abort, break, return or the exit of its caller, and leaves no subscription', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     await kv.set('key', 1);
     const learner = localBucket(a.node.scheduler, 'PaxosKV')?.learner;
     const isOver = (): Promise<void> => eventually(() => learner?.isWatched === false);
     const controller = new AbortController();
     const watching = PaxosKV.watch('key', { signal: controller.signal });
-    assert.deepEqual(await told(watching), ['key', 1]);
+    assert.deepEqual(await nextSummary(watching), ['key', 1]);
     const waiting = watching.next();
     controller.abort();
     assert.deepEqual(await waiting, { done: true, value: undefined });
@@ -319,7 +319,7 @@ test('a watch ends on abort, break, return or the exit of its caller, and leaves
 });
 
 test('invalid arguments and a missing bucket make the first next() of a watch reject', async () => {
-  await withInside(async (cluster) => {
+  await withCluster(async (cluster) => {
     const [a] = await startThree(cluster);
     const refused = (watching: Watching, code: string): Promise<void> =>
       assert.rejects(watching.next(), (error) => hasCode(error, code));
@@ -331,7 +331,7 @@ test('invalid arguments and a missing bucket make the first next() of a watch re
     await refused(PaxosKV.watch('key', { bucket: 'Other' }), 'no_bucket');
     await refused(PaxosKV.watch({ prefix: 'key' }, { bucket: 'Other' }), 'no_bucket');
     const watching = PaxosKV.watch({ key: { prefix: 'x' } });
-    const first = told(watching);
+    const first = nextSummary(watching);
     await PaxosKV.put({ prefix: 'x' }, 1);
     assert.deepEqual(await first, [{ prefix: 'x' }, 1]);
     const bucket = a.node.whereis('PaxosKV');
@@ -362,11 +362,11 @@ test('a watch works on the thread of its bucket and on another thread', async ()
     await PaxosKV.waitForBucket('Local', { timeoutMs: 5000 });
     for (const bucket of ['PaxosKV', 'Local']) {
       const watching = PaxosKV.watch({ prefix: 'k' }, { bucket });
-      const first = told(watching);
+      const first = nextSummary(watching);
       const puts = Array.from({ length: 12 }, (_, i) => `k${i}`);
       for (const key of puts) await PaxosKV.put(key, 1, { bucket });
       const seen = [await first];
-      while (seen.length < puts.length) seen.push(await told(watching));
+      while (seen.length < puts.length) seen.push(await nextSummary(watching));
       assert.deepEqual(seen.map((one) => (one as string[])[0]).sort(), puts.sort());
       await watching.return?.();
     }
@@ -376,11 +376,11 @@ test('a watch works on the thread of its bucket and on another thread', async ()
 });
 
 test('a whole float in a key stays a float in watch events and listings', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [one] = await startThree(cluster);
     const key = ['t', float(1)];
     await one.node.run(() => PaxosKV.put(key, 'float'));
-    assert.deepEqual(await told(watchOn(one, key)), [key, 'float']);
+    assert.deepEqual(await nextSummary(watchOn(one, key)), [key, 'float']);
     assert.deepEqual(await one.node.run(() => PaxosKV.keys()), [key]);
   }));
 

@@ -69,7 +69,7 @@ const FILL = `
 
 test('a restore keeps values, key types and lifetimes', async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
-  const file = join(source.machine.folder, 'backup');
+  const file = join(source.machine.directory, 'backup');
   await source.run(START_BUCKET + FILL);
   assert.deepEqual((await succeed(source, 'backup', file))['buckets'], ['Orders', 'PaxosKV', 'Paxtor']);
 
@@ -112,7 +112,7 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
 
 test('a restore derives the wake-ups of actors from their timers', async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
-  const file = join(source.machine.folder, 'backup');
+  const file = join(source.machine.directory, 'backup');
   const registerAlarms = (ring: string): string => `globalThis.alarms = actors('alarm', class extends Actor {
     state = { hasRung: false };
     set() { this.after('ring', 200, 'ring'); }
@@ -129,7 +129,7 @@ test('a restore derives the wake-ups of actors from their timers', async (contex
 
 test('a backup fails if no node runs a bucket, unless that bucket may be skipped', async (context) => {
   const cluster = await startCluster(context);
-  const file = join(cluster.machine.folder, 'backup');
+  const file = join(cluster.machine.directory, 'backup');
   await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' });`);
   await succeed(cluster, 'backup', file);
   const complete = readFileSync(file);
@@ -141,7 +141,7 @@ test('a backup fails if no node runs a bucket, unless that bucket may be skipped
 
 test('a backup during writes contains every write that was acknowledged before it began', async (context) => {
   const [source, target] = await Promise.all([startCluster(context, 3), startCluster(context)]);
-  const file = join(source.machine.folder, 'backup');
+  const file = join(source.machine.directory, 'backup');
   await source.run(`
     await Promise.all(Array.from({ length: 3000 }, (_, i) => put(i, i)));
     globalThis.counts = Array(8).fill(0);
@@ -174,7 +174,7 @@ test('a backup during writes contains every write that was acknowledged before i
 test('an interrupted restore can be run again, and an interrupted backup leaves the earlier file', async (context) => {
   const cluster = await startCluster(context);
   const { machine, run } = cluster;
-  const [file, other] = [join(machine.folder, 'backup'), join(machine.folder, 'other')];
+  const [file, other] = [join(machine.directory, 'backup'), join(machine.directory, 'other')];
   const header = { createdAt: new Date().toISOString(), buckets: ['PaxosKV'] };
   const entries = Array.from({ length: 15_000 }, (_, i) => {
     const until = i === 1 ? Date.now() - 1 : null;
@@ -194,7 +194,7 @@ test('an interrupted restore can be run again, and an interrupted backup leaves 
   assert.deepEqual(await run(`return [await kv.get(0), (await keys()).length]`), ['newer', 14_999]);
 
   const earlier = readFileSync(other);
-  const hasTemporaryFile = (): boolean => readdirSync(machine.folder).some((name) => name.endsWith('.tmp'));
+  const hasTemporaryFile = (): boolean => readdirSync(machine.directory).some((name) => name.endsWith('.tmp'));
   const backup = machine.start(['backup', other]);
   await until(hasTemporaryFile, 'the backup to begin');
   backup.kill('SIGTERM');

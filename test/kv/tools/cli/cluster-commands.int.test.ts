@@ -21,12 +21,12 @@ async function statusOf(machine: Machine, number: number): Promise<ClusterStatus
 async function untilStatus(
   machine: Machine,
   number: number,
-  isSo: (status: ClusterStatus) => boolean,
+  isExpected: (status: ClusterStatus) => boolean,
 ): Promise<ClusterStatus> {
   const deadline = performance.now() + SETTLED_MS;
   for (;;) {
     const status = await statusOf(machine, number);
-    if (isSo(status)) return status;
+    if (isExpected(status)) return status;
     assert.ok(performance.now() < deadline, JSON.stringify(status));
   }
 }
@@ -118,12 +118,12 @@ test(
 
 test('status fails with a specific exit code if no node runs, or if the cookie is missing or wrong', async (context) => {
   const machine = await Machine.create(context);
-  const nobody = await machine.run(['status']);
-  assert.equal(nobody.status, EXIT_CODES.unreachable.code);
-  assert.match(nobody.stderr, /No running node answers/);
-  const unarmed = await machine.run(['status', '--name', 'n1@127.0.0.1']);
-  assert.equal(unarmed.status, EXIT_CODES.state.code);
-  assert.match(unarmed.stderr, /n1@127\.0\.0\.1.*QUORATE_COOKIE.*--cookie-file/);
+  const noNode = await machine.run(['status']);
+  assert.equal(noNode.status, EXIT_CODES.unreachable.code);
+  assert.match(noNode.stderr, /No running node answers/);
+  const noCookie = await machine.run(['status', '--name', 'n1@127.0.0.1']);
+  assert.equal(noCookie.status, EXIT_CODES.state.code);
+  assert.match(noCookie.stderr, /n1@127\.0\.0\.1.*QUORATE_COOKIE.*--cookie-file/);
   const node = machine.start(['node', '1', '--no-repl']);
   await node.until(/node_started/);
   const stranger = await machine.run(['status', '--cookie', 'another']);
@@ -134,7 +134,7 @@ test('status fails with a specific exit code if no node runs, or if the cookie i
 
 test('status finds an application through --data-dir or through environment variables', async (context) => {
   const machine = await Machine.create(context);
-  const dataDir = join(machine.folder, 'apps', 'one');
+  const dataDir = join(machine.directory, 'apps', 'one');
   const options = { name: 'app@127.0.0.1', cookie: 'secret', clusterSize: 1, epmd: { port: machine.epmdPort } };
   const quorate = await startQuorate({ ...options, dataDir, threads: 0, logger: false });
   const command = `'${process.execPath}' '${COMMAND}' status`;
@@ -167,12 +167,12 @@ test('status reports a broken connection between two other members once', async 
   const nodes = [await start(1), await start(2), await start(3)] as const;
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
   const ask = ['status', '--name', 'n3@127.0.0.1', '--cookie', 'secret'];
-  const says = (end: RegExp) => async (): Promise<boolean> => end.test((await machine.run(ask)).stdout);
-  await until(says(/healthy\n$/), undefined, SETTLED_MS);
+  const prints = (end: RegExp) => async (): Promise<boolean> => end.test((await machine.run(ask)).stdout);
+  await until(prints(/healthy\n$/), undefined, SETTLED_MS);
   await nodes[0].node.setCookie('n2@127.0.0.1', 'another');
   await nodes[0].node.disconnect('n2@127.0.0.1');
   const cut = /runs on .*\nwarning: n\d\S* is not connected to n\d.*\n$/;
-  await until(says(cut), undefined, SETTLED_MS);
+  await until(prints(cut), undefined, SETTLED_MS);
 });
 
 test('a paused member does not prevent status from printing the view of another member', async (context) => {

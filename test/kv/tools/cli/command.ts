@@ -11,7 +11,7 @@ import { freePort } from '../../../kit/ports.ts';
 import type { Owner } from '../../../kit/programs.ts';
 
 /** Long enough for any step, even on a busy machine. */
-const PATIENCE_MS = 180_000;
+const OUTPUT_TIMEOUT_MS = 180_000;
 
 export interface Ended {
   readonly status: number | null;
@@ -21,7 +21,7 @@ export interface Ended {
 
 /** An isolated environment for commands. When the test ends, its processes are killed and its files are removed. */
 export class Machine {
-  readonly folder: string = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
+  readonly directory: string = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
   readonly epmdPort: number;
   readonly #running = new Set<RunningCommand>();
 
@@ -36,7 +36,7 @@ export class Machine {
   }
 
   start(args: readonly string[], program: string = COMMAND): RunningCommand {
-    return this.#spawn(process.execPath, [program, ...args], false, this.folder);
+    return this.#spawn(process.execPath, [program, ...args], false, this.directory);
   }
 
   /** Runs `npm start`, as a user does in a clone of the repository. */
@@ -55,8 +55,8 @@ export class Machine {
       env: {
         ...process.env,
         ERL_EPMD_PORT: String(this.epmdPort),
-        XDG_STATE_HOME: join(this.folder, 'state'),
-        TMPDIR: this.folder,
+        XDG_STATE_HOME: join(this.directory, 'state'),
+        TMPDIR: this.directory,
       },
       detached: isGroup,
     });
@@ -75,7 +75,7 @@ export class Machine {
   async #remove(): Promise<void> {
     for (const command of this.#running) command.kill('SIGKILL');
     await Promise.all([...this.#running].map(({ ended }) => ended));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -130,7 +130,7 @@ export class RunningCommand {
 
   /** Resolves when the output after the offset `from` matches. Rejects with the output on exit or timeout. */
   async until(pattern: RegExp, from = 0): Promise<RegExpExecArray> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + OUTPUT_TIMEOUT_MS;
     for (;;) {
       const found = pattern.exec(this.output.slice(from));
       if (found !== null) return found;

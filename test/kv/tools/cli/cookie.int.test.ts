@@ -11,18 +11,18 @@ import { badarg } from '../../../kit/errors.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
 
-function folderFor(test: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-cookie-'));
-  test.after(() => rmSync(folder, { recursive: true }));
-  return folder;
+function createDirectory(test: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-cookie-'));
+  test.after(() => rmSync(directory, { recursive: true }));
+  return directory;
 }
 
-function refuses(fn: () => unknown, words: RegExp): void {
-  assert.throws(fn, (error) => error instanceof CommandError && error.exit === 'state' && words.test(error.message));
+function refuses(fn: () => unknown, pattern: RegExp): void {
+  assert.throws(fn, (error) => error instanceof CommandError && error.exit === 'state' && pattern.test(error.message));
 }
 
 test('cookie arguments override the environment, and empty variables count as unset', (t) => {
-  const file = join(folderFor(t), 'secret');
+  const file = join(createDirectory(t), 'secret');
   writeFileSync(file, 'from-file\n', { mode: 0o444 });
   const environment = { QUORATE_COOKIE: 'from-environment', QUORATE_COOKIE_FILE: file };
   assert.equal(givenCookie({ cookie: 'given', cookieFile: undefined }, environment), 'given');
@@ -34,7 +34,7 @@ test('cookie arguments override the environment, and empty variables count as un
 });
 
 test('a cookie file that is missing or writable by other users is rejected', (t) => {
-  const file = join(folderFor(t), 'secret');
+  const file = join(createDirectory(t), 'secret');
   refuses(
     () => givenCookie({ cookie: undefined, cookieFile: file }, {}),
     /Cannot read the cookie file \S+secret \(ENOENT/,
@@ -48,7 +48,7 @@ test('a cookie file that is missing or writable by other users is rejected', (t)
 });
 
 test('the CLI accepts the same cookie files as the library, including files with two lines', (t) => {
-  const file = join(folderFor(t), 'secret');
+  const file = join(createDirectory(t), 'secret');
   writeFileSync(file, 'first\nsecond\n', { mode: 0o600 });
   const { cookie } = withEnvironment({}, { QUORATE_COOKIE_FILE: file });
   assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, {}), cookie);
@@ -67,7 +67,7 @@ test('a cookie that is passed instead of a file name does not appear in the erro
 
 test('an unreadable QUORATE_COOKIE_FILE gives the same exit code as an unreadable --cookie-file', (t) => {
   refuses(
-    () => givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: join(folderFor(t), 'none') }),
+    () => givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: join(createDirectory(t), 'none') }),
     /QUORATE_COOKIE_FILE.*ENOENT/,
   );
 });

@@ -26,10 +26,10 @@ import { Machine } from './command.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../../../kit/certificates.ts';
 import type { Ended } from './command.ts';
 
-function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, words: RegExp): void {
+function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, pattern: RegExp): void {
   const complaint = stderr.trim().split('\n').at(-1) ?? '';
   assert.deepEqual({ status, stdout }, { status: EXIT_CODES[exit].code, stdout: '' }, stderr);
-  assert.match(complaint, words);
+  assert.match(complaint, pattern);
   assert.match(complaint, /^quorate: /);
   assert.doesNotMatch(stderr, /^\s+at /m, 'stderr must not contain a stack trace');
 }
@@ -89,7 +89,7 @@ test('the name of a running node gives exit code 4', async (context) => {
   await first.until(/node_started: n1@/);
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'nameTaken', /n1@127\.0\.0\.1/);
   // With a separate data directory, only EPMD can detect that the name is taken.
-  const elsewhere = ['--data-dir', join(machine.folder, 'elsewhere'), '--eval', '1'];
+  const elsewhere = ['--data-dir', join(machine.directory, 'elsewhere'), '--eval', '1'];
   assertFailure(await machine.run(['node', '1', ...elsewhere]), 'nameTaken', /n1/);
 });
 
@@ -151,12 +151,12 @@ test(
 
 test('a command sends no proof of the cookie to an impostor that has the name of a node', async (context) => {
   const machine = await Machine.create(context);
-  const heard: string[] = [];
+  const received: string[] = [];
   const claim = { name: 'n1@127.0.0.1', creation: 9, flags: ourFlags({ hidden: true }), hello: new Uint8Array(0) };
   const impostor = createServer((socket) => {
-    socket.on('error', () => undefined).on('data', (bytes) => heard.push(bytes.toString('latin1', 2, 3)));
-    for (const said of [encodeStatus('ok'), encodeChallenge({ ...claim, challenge: 7 })])
-      socket.once('data', () => socket.write(withLength16(said)));
+    socket.on('error', () => undefined).on('data', (bytes) => received.push(bytes.toString('latin1', 2, 3)));
+    for (const reply of [encodeStatus('ok'), encodeChallenge({ ...claim, challenge: 7 })])
+      socket.once('data', () => socket.write(withLength16(reply)));
   });
   context.after(() => impostor.close());
   await once(impostor.listen(0, '127.0.0.1'), 'listening');
@@ -165,24 +165,24 @@ test('a command sends no proof of the cookie to an impostor that has the name of
   context.after(() => registration.close());
   context.after(() => epmd.close());
   assertFailure(await machine.run(['status', '--name', claim.name, '--cookie', 'secret']), 'unreachable', /n1@/);
-  assert.deepEqual([...new Set(heard)], ['N'], 'the command must send its name but no challenge reply');
+  assert.deepEqual([...new Set(received)], ['N'], 'the command must send its name but no challenge reply');
 });
 
 test('a data directory that is a file gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
-  const file = join(machine.folder, 'file');
+  const file = join(machine.directory, 'file');
   writeFileSync(file, '');
   assertFailure(await machine.run(['node', '1', '--data-dir', file, '--eval', '1']), 'state', new RegExp(file));
 });
 
 test('the cookie file is readable only by its owner, and an empty cookie file gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
-  const folder = join(machine.folder, 'own');
-  assert.equal((await machine.run(['node', '1', '--data-dir', folder, '--eval', '1', '--wait', '0'])).status, 0);
-  assert.equal(statSync(join(folder, 'cookie')).mode & 0o777, 0o600);
-  chmodSync(join(folder, 'cookie'), 0o600);
-  writeFileSync(join(folder, 'cookie'), '\n');
-  assertFailure(await machine.run(['node', '1', '--data-dir', folder, '--eval', '1']), 'state', /cookie is empty/);
+  const directory = join(machine.directory, 'own');
+  assert.equal((await machine.run(['node', '1', '--data-dir', directory, '--eval', '1', '--wait', '0'])).status, 0);
+  assert.equal(statSync(join(directory, 'cookie')).mode & 0o777, 0o600);
+  chmodSync(join(directory, 'cookie'), 0o600);
+  writeFileSync(join(directory, 'cookie'), '\n');
+  assertFailure(await machine.run(['node', '1', '--data-dir', directory, '--eval', '1']), 'state', /cookie is empty/);
 });
 
 /** `QUORATE` in the line stands for the command. */
@@ -210,7 +210,7 @@ test('a command does not look for a local cluster if the environment selects Pos
 
 test('a cookie may come through a pipe whose writer is slow', async (context) => {
   const machine = await Machine.create(context);
-  const pipe = join(machine.folder, 'pipe');
+  const pipe = join(machine.directory, 'pipe');
   // The writer opens the pipe when the command has opened it, and then waits before it writes.
   const writer = `mkfifo -m 600 '${pipe}'; (sleep 0.2; echo secret) > '${pipe}' &`;
   assertFailure(
@@ -240,12 +240,12 @@ test(
   { skip: skipWithoutMounts() },
   async (context) => {
     const machine = await Machine.create(context);
-    const folder = mkdtempSync(join(tmpdir(), 'long'.repeat(25)));
-    const lock = await lockDirectory(folder);
-    context.after(() => lock.release().then(() => rmSync(folder, { recursive: true })));
-    writeFileSync(join(folder, 'hard-state'), '');
+    const directory = mkdtempSync(join(tmpdir(), 'long'.repeat(25)));
+    const lock = await lockDirectory(directory);
+    context.after(() => lock.release().then(() => rmSync(directory, { recursive: true })));
+    writeFileSync(join(directory, 'hard-state'), '');
     const blind = `unshare --mount sh -c 'mount -t tmpfs none /proc && exec "$@"' sh QUORATE`;
-    assertFailure(await inShell(machine, `${blind} reset --data-dir ${folder}`), 'state', /\/proc/);
+    assertFailure(await inShell(machine, `${blind} reset --data-dir ${directory}`), 'state', /\/proc/);
     assert.ok(await lock.isHeld());
   },
 );
@@ -279,11 +279,11 @@ test('an EPMD that does not answer is distinguished from an EPMD that is not run
 
 test('switching a node from disk to memory, or an unreadable hard state, gives exit code 6', async (context) => {
   const machine = await Machine.create(context);
-  const folder = join(machine.folder, 'own');
-  const node = ['node', '1', '--cluster-size', '1', '--data-dir', folder, '--eval', '1'];
+  const directory = join(machine.directory, 'own');
+  const node = ['node', '1', '--cluster-size', '1', '--data-dir', directory, '--eval', '1'];
   assert.equal((await machine.run(node)).status, 0);
   assertFailure(await machine.run([...node, '--storage', 'memory']), 'state', /--data-dir \S*n1%40/);
-  const hardState = join(nodeDirectory(folder, 'n1@127.0.0.1'), 'hard-state');
+  const hardState = join(nodeDirectory(directory, 'n1@127.0.0.1'), 'hard-state');
   rmSync(hardState);
   mkdirSync(hardState);
   assertFailure(await machine.run(node), 'state', /EISDIR/);
@@ -305,9 +305,9 @@ test('a node in a deleted working directory gives exit code 2', async (context) 
 
 test('an unexpanded ~ is refused before anything is created, unless it follows ./', async (context) => {
   const machine = await Machine.create(context);
-  const run = (line: string): Promise<Ended> => inShell(machine, `cd '${machine.folder}' && QUORATE ${line}`);
+  const run = (line: string): Promise<Ended> => inShell(machine, `cd '${machine.directory}' && QUORATE ${line}`);
   for (const command of ['node 1 --eval 1', 'status', 'reset'])
     assertFailure(await run(`${command} '--data-dir=~/x'`), 'state', /~\/x/);
-  assert.ok(!readdirSync(machine.folder).includes('~'));
+  assert.ok(!readdirSync(machine.directory).includes('~'));
   assert.equal((await run('node 1 --eval 1 --wait 0 --data-dir=./~/x')).status, 0);
 });

@@ -8,11 +8,11 @@ import { suspend, Supervisor } from '../../../../supervisors/index.ts';
 import { PlacedCounter, PlacedTree } from '../../../supervisors/placed-counter.ts';
 
 let node: LocalNode;
-let looking: Inspection;
+let inspection: Inspection;
 let root: Pid;
 before(async () => {
   node = await LocalNode.start({ threads: 1, logger: false });
-  looking = createInspection(node);
+  inspection = createInspection(node);
   root = await Supervisor.startLink(
     {
       children: [
@@ -26,7 +26,7 @@ before(async () => {
 after(() => node.stop());
 
 test('tree() shows supervisors with their children, in start order and across threads', async () => {
-  const text = inspect(await looking.tree()).replaceAll(/#Pid<[^>]*>/g, '#');
+  const text = inspect(await inspection.tree()).replaceAll(/#Pid<[^>]*>/g, '#');
   assert.equal(
     text,
     [
@@ -36,12 +36,12 @@ test('tree() shows supervisors with their children, in start order and across th
       '   └─ counter: PlacedCounter #',
     ].join('\n'),
   );
-  assert.deepEqual((await looking.tree('far_tree')).lines.length, 2);
+  assert.deepEqual((await inspection.tree('far_tree')).lines.length, 2);
 });
 
 test('tree() shows a terminated child as stopped', async () => {
   await node.run((self) => Supervisor.terminateChild(root, 'near', { self }));
-  assert.match((await looking.tree()).toString(), /near: stopped/);
+  assert.match((await inspection.tree()).toString(), /near: stopped/);
   await node.run((self) => Supervisor.restartChild(root, 'near', { self }));
 });
 
@@ -52,26 +52,26 @@ test('ps() lists the processes of every thread with their name, class and mailbo
     self.send(near, 'one');
     self.send(near, 'two');
   });
-  const { lines } = await looking.ps();
+  const { lines } = await inspection.ps();
   const row = lines.find((line) => line.includes(' near '))?.split(/ {2,}/);
   assert.deepEqual(row, [near.toString(), 'near', 'PlacedCounter', 'server', '0', '2', 'waiting']);
   assert.ok(lines.some((line) => /far_tree +PlacedTree +supervisor +1 +0 +waiting/.test(line)));
-  assert.match((await looking.tree()).toString(), /near #Pid<[^>]*> \(2 messages\)/);
+  assert.match((await inspection.tree()).toString(), /near #Pid<[^>]*> \(2 messages\)/);
 });
 
 test('info(pid) returns the messages, the thread and the state of a server', async () => {
-  const near = await looking.info('near');
+  const near = await inspection.info('near');
   assert.deepEqual([near?.thread, near?.messages, near?.state, near?.kind], [0, ['one', 'two'], 3, 'server']);
   const [child] = await node.run((self) => Supervisor.whichChildren('far_tree', { self }));
-  const far = await looking.info(child?.pid as Pid);
+  const far = await inspection.info(child?.pid as Pid);
   assert.deepEqual([far?.thread, far?.state, far?.initialCall], [1, 5, 'PlacedCounter']);
-  await assert.rejects(async () => looking.info('missing'), { code: 'badarg' });
+  await assert.rejects(async () => inspection.info('missing'), { code: 'badarg' });
 });
 
 test('ps() does not print the control characters in a process name', async () => {
   const text = await node.run(async (self) => {
     self.register('red\u001b[31m');
-    return String(await looking.ps());
+    return String(await inspection.ps());
   });
   assert.ok(text.includes('[31m') && !text.includes('\u001b'), text);
 });

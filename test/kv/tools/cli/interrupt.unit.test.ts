@@ -47,11 +47,11 @@ test('Ctrl-C interrupts a loop that awaits calls to the library', async () => {
 });
 
 test('the history is disabled in a directory where another user could replace it with a link', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const session = { name: 'n1', bindings: {}, historyFile: join(folder, 'h'), runInside: (fn: () => void) => fn() };
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-history-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const session = { name: 'n1', bindings: {}, historyFile: join(directory, 'h'), runInside: (fn: () => void) => fn() };
   for (const mode of [0o777, 0o700]) {
-    chmodSync(folder, mode);
+    chmodSync(directory, mode);
     const [input, output] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true })];
     let shown = '';
     output.on('data', (text) => (shown += String(text)).includes('42000') && input.end());

@@ -49,7 +49,7 @@ test('an asynchronous error is printed with control characters escaped and furth
 
 test('a file on stdin is run, and an unreadable stdin is reported', async (context) => {
   const machine = await Machine.create(context);
-  const line = `cd '${machine.folder}'; echo 3+4 >input; '${process.execPath}' '${COMMAND}' ${ALONE.join(' ')}`;
+  const line = `cd '${machine.directory}'; echo 3+4 >input; '${process.execPath}' '${COMMAND}' ${ALONE.join(' ')}`;
   const { status, stdout } = await machine.startShell(`${line} <input`).ended;
   assert.deepEqual([status, stdout], [0, '7\n']);
   assert.match((await machine.startShell(`${line} 0>input`).ended).stderr, /quorate: .*EBADF/);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import type { ClusterStatus } from '../../../../kv/index.ts';
-import type { ClusterAnswer, KeysAnswer } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/answers.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { startProgram } from '../../../kit/programs.ts';
@@ -22,8 +22,8 @@ const APPLICATION = `
 
 test('commands find the application in its directory, and the dashboard follows its restart', async (t) => {
   const machine = await Machine.create(t);
-  const [script, dataDir] = [join(machine.folder, 'app.mjs'), join(machine.folder, '.quorate')];
-  writeFileSync(join(machine.folder, 'package.json'), '{}');
+  const [script, dataDir] = [join(machine.directory, 'app.mjs'), join(machine.directory, '.quorate')];
+  writeFileSync(join(machine.directory, 'package.json'), '{}');
   writeFileSync(script, APPLICATION);
   const succeed = async (...args: string[]): Promise<string> => {
     const { status, stdout, stderr } = await machine.run(args);
@@ -45,16 +45,16 @@ test('commands find the application in its directory, and the dashboard follows 
   assert.match(await succeed('locks'), /report/);
   assert.match(await succeed('schedules'), /cleanup/);
   assert.match(await succeed('lock', 'other', '--', 'echo', 'locked'), /locked/);
-  await succeed('backup', join(machine.folder, 'backup'));
+  await succeed('backup', join(machine.directory, 'backup'));
 
   const [, url = ''] = await machine.start(['observe', '--json', '--serve', '0']).until(/"url":"(http:[^"]+)"/);
   const read = async <T>(path: string): Promise<T> => (await (await fetch(`${url}data/${path}`)).json()) as T;
-  assert.equal((await read<ClusterAnswer>('cluster')).seenFrom, name);
+  assert.equal((await read<ClusterResponse>('cluster')).seenFrom, name);
   first.kill('SIGKILL');
   const second = machine.start([], script);
   const [, newName] = await second.until(/running as (\S+)\n/);
-  await until(async () => (await read<ClusterAnswer>('cluster')).seenFrom === newName);
-  assert.equal((await read<KeysAnswer>('keys')).total, 1);
+  await until(async () => (await read<ClusterResponse>('cluster')).seenFrom === newName);
+  assert.equal((await read<KeysResponse>('keys')).total, 1);
 
   second.kill('SIGKILL');
   await second.ended;

@@ -12,7 +12,7 @@ import { unlessSoak } from '../../../kit/soak.ts';
 import { Machine, type RunningCommand } from './command.ts';
 
 /** A lease that does not expire on a busy machine. */
-const PATIENT = ['--lease', '20000'] as const;
+const LONG_LEASE = ['--lease', '20000'] as const;
 const BUSY = EXIT_CODES.notFree.code;
 
 /** Starts a cluster of one node. */
@@ -37,14 +37,14 @@ const untilGuarded = (): Promise<unknown> => shared.run(['locks']);
 
 test('the command gets the standard streams and the token, and its exit code is passed on', async () => {
   const run = (args: readonly string[], input = ''): ReturnType<Machine['run']> =>
-    shared.run(['lock', 'job', ...PATIENT, '--', ...args], input);
+    shared.run(['lock', 'job', ...LONG_LEASE, '--', ...args], input);
   const echo = await run(['sh', '-c', 'cat; echo "$QUORATE_LOCK_TOKEN"; echo bad >&2; exit 7'], 'in\n');
   assert.equal(echo.status, 7);
   assert.match(echo.stdout, /^in\n\d+\n$/);
   assert.equal(echo.stderr, 'bad\n');
   assert.equal((await run(['sh', '-c', 'kill -KILL $$'])).status, 128 + 9);
   assert.equal((await run(['there-is-no-such-program'])).status, 127);
-  assert.equal((await run([shared.folder])).status, 126);
+  assert.equal((await run([shared.directory])).status, 126);
   assert.equal((await run([`${process.execPath}/x`])).status, 126);
 });
 
@@ -52,15 +52,15 @@ test('a short command releases its lease when it exits', async (context) => {
   const { machine, node } = await startMachine(context);
   assert.equal((await lockShell(machine, 'true', '--lease', '2000').ended).status, 0);
   // A lease that was left behind would expire, with a warning, before this command ends.
-  assert.equal((await lockShell(machine, 'sleep 2.5', ...PATIENT).ended).status, 0);
+  assert.equal((await lockShell(machine, 'sleep 2.5', ...LONG_LEASE).ended).status, 0);
   assert.doesNotMatch(node.output, /lease_expired/);
 });
 
 test('--if-available, --wait and --permits on a held lock, and the listing of its holder', async () => {
-  const first = lockShell(shared, 'echo has it; read -r line', '--permits', '2', ...PATIENT);
+  const first = lockShell(shared, 'echo has it; read -r line', '--permits', '2', ...LONG_LEASE);
   await first.until(/has it/);
   const run = async (...options: string[]): Promise<number | null> =>
-    (await shared.run(['lock', 'job', ...PATIENT, ...options, '--', 'true'])).status;
+    (await shared.run(['lock', 'job', ...LONG_LEASE, ...options, '--', 'true'])).status;
   assert.equal(await run('--if-available'), BUSY);
   assert.equal(await run('--wait', '0'), BUSY);
   assert.equal(await run('--wait', '200', '--conflict-exit-code', '9'), 9);
@@ -76,18 +76,18 @@ test('--if-available, --wait and --permits on a held lock, and the listing of it
 
 test('signals are forwarded, and the lock is released when the whole process group has exited', async () => {
   const code = `trap 'echo stops; sleep 0.3; echo stopped; exit 3' TERM; sleep 1000 & echo "child $!"; wait`;
-  const first = lockShell(shared, code, ...PATIENT);
+  const first = lockShell(shared, code, ...LONG_LEASE);
   const [, child] = await first.until(/child (\d+)/);
-  const second = lockShell(shared, 'echo second', ...PATIENT);
+  const second = lockShell(shared, 'echo second', ...LONG_LEASE);
   first.child.kill('SIGTERM');
   await second.until(/second/);
   assert.match(first.output, /stops\nstopped\n$/);
   assert.equal((await first.ended).status, 3);
   assert.equal(isAlive(child), false);
   // This part uses no shell, because a shell may miss SIGINT while it starts a child.
-  const third = shared.start(['lock', 'job', ...PATIENT, '--', 'cat']);
+  const third = shared.start(['lock', 'job', ...LONG_LEASE, '--', 'cat']);
   await third.type('third', /third/);
-  const waiting = lockShell(shared, 'true', ...PATIENT);
+  const waiting = lockShell(shared, 'true', ...LONG_LEASE);
   third.child.kill('SIGINT');
   assert.equal((await third.ended).status, 128 + 2);
   assert.equal((await waiting.ended).status, 0);
@@ -136,7 +136,7 @@ test('the port of one member is not used for the other members on its host', asy
     ...port,
     '--wait',
     '20000',
-    ...PATIENT,
+    ...LONG_LEASE,
   ).ended;
   assert.equal(status, 0, stderr);
 });
@@ -215,7 +215,7 @@ test('a lock command never becomes a voter, even if a vote is vacant', { skip: u
   const peers = ['--peers', 'n1@127.0.0.1,n2@127.0.0.1', '--cluster-size', '3'];
   const nodes = [1, 2].map((number) => machine.start(['node', String(number), '--no-repl', ...peers]));
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
-  const holder = lockShell(machine, 'echo has it; read -r line', ...PATIENT);
+  const holder = lockShell(machine, 'echo has it; read -r line', ...LONG_LEASE);
   await holder.until(/has it/);
   const status = JSON.parse((await machine.run(['status', '--json'])).stdout) as ClusterStatus;
   assert.deepEqual([status.members, status.nonVoters], [['n1@127.0.0.1', 'n2@127.0.0.1'], []]);
@@ -236,21 +236,21 @@ test('--wait is also the timeout for a quorum', { skip: unlessSoak }, async (con
   await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\]/)));
   nodes[1]?.child.kill('SIGSTOP');
   const ask = (...options: string[]): RunningCommand =>
-    lockShell(machine, 'true', '--name', 'n1@127.0.0.1', ...PATIENT, ...options);
-  const patient = ask('--wait', '60000');
+    lockShell(machine, 'true', '--name', 'n1@127.0.0.1', ...LONG_LEASE, ...options);
+  const longWait = ask('--wait', '60000');
   assert.equal((await ask('--wait', '7000').ended).status, EXIT_CODES.unreachable.code);
   nodes[1]?.child.kill('SIGCONT');
-  const { status, stderr } = await patient.ended;
+  const { status, stderr } = await longWait.ended;
   assert.equal(status, 0, stderr);
 });
 
 test('--wait is also the timeout for the cluster to bootstrap', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   await machine.start(['node', '1', '--no-repl']).until(/node_started/);
-  const patient = lockShell(machine, 'true', ...PATIENT, '--wait', '60000');
+  const longWait = lockShell(machine, 'true', ...LONG_LEASE, '--wait', '60000');
   assert.match((await lockShell(machine, 'true').ended).stderr, /no cluster yet/);
   machine.start(['node', '2', '--no-repl']);
-  const { status, stderr } = await patient.ended;
+  const { status, stderr } = await longWait.ended;
   assert.equal(status, 0, stderr);
 });
 
@@ -276,7 +276,7 @@ test('a lock that is taken away stays blocked if the releasing command is killed
   const release = shared.start(['locks', '--release', 'job', '--force']);
   await release.until(/Holding job/);
   release.kill('SIGKILL');
-  assert.equal((await lockShell(shared, 'true', ...PATIENT, '--wait', '60000').ended).status, 0);
+  assert.equal((await lockShell(shared, 'true', ...LONG_LEASE, '--wait', '60000').ended).status, 0);
   assert.ok(performance.now() - sinceMs > 10_000);
 });
 
@@ -291,7 +291,7 @@ test('--release reports when the lock is taken away from it in turn', async (con
 });
 
 test("an empty QUORATE_DATA_DIR directory does not fall back to the user's cluster", async () => {
-  const line = `QUORATE_DATA_DIR='${shared.folder}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
+  const line = `QUORATE_DATA_DIR='${shared.directory}/typo' '${process.execPath}' '${COMMAND}' lock job -- true`;
   assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);
 });
 
@@ -300,6 +300,6 @@ test('--port applies only to the node that listens there', async (context) => {
   const port = ['--port', String(await freePort())];
   machine.start(['node', '1', '--no-repl', ...port]);
   await machine.start(['node', '2', '--no-repl']).until(/node_ready/);
-  const { status, stderr } = await machine.run(['lock', 'job', ...port, ...PATIENT, '--', 'true']);
+  const { status, stderr } = await machine.run(['lock', 'job', ...port, ...LONG_LEASE, '--', 'true']);
   assert.equal(status, 0, stderr);
 });

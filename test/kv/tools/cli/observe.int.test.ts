@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import type { ClusterAnswer, KeysAnswer } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/answers.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { Machine } from './command.ts';
 
@@ -15,12 +15,12 @@ test('observe shows the running nodes but not itself, exits with 0 on SIGINT, an
   const [, url = ''] = await observing.until(/"url":"(http:[^"]+)"/);
   assert.equal(new URL(url).port, String(port));
   const read = async <T>(path: string): Promise<T> => (await (await fetch(`${url}data/${path}`)).json()) as T;
-  const { nodes, seenFrom, status } = await read<ClusterAnswer>('cluster');
+  const { nodes, seenFrom, status } = await read<ClusterResponse>('cluster');
   assert.deepEqual(
     [nodes.map((one) => [one.node, one.failure]), seenFrom, status?.hasQuorum],
     [[['n1@127.0.0.1', null]], 'n1@127.0.0.1', true],
   );
-  assert.deepEqual(await read<KeysAnswer>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });
+  assert.deepEqual(await read<KeysResponse>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });
   const second = await machine.run(['observe', '--serve', String(port)]);
   assert.deepEqual([second.status, second.stderr.includes(`:${port} `)], [EXIT_CODES.portInUse.code, true]);
   observing.child.kill('SIGINT');

@@ -100,13 +100,13 @@ const wrong: readonly (readonly [args: string, words: RegExp])[] = [
   ['reset everything', /unexpected argument for reset: everything/],
 ];
 
-for (const [args, words] of wrong) {
+for (const [args, pattern] of wrong) {
   test(`"${args}" is refused in one line that points to the help`, () => {
     assert.throws(
       () => parseCommand(args.split(' ')),
       (error: Error & { exit?: string }) => {
         assert.equal(error.exit, 'usage');
-        assert.match(error.message, words);
+        assert.match(error.message, pattern);
         assert.match(error.message, /^[^\n]+\(see --help\)$/);
         return true;
       },

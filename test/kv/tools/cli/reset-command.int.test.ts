@@ -9,7 +9,7 @@ import { inspectDataDirectory } from '../../../../kv/storage/data-directory.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { Machine } from './command.ts';
 
-const defaultDirectory = ({ folder }: Machine): string => join(folder, 'state', 'quorate');
+const defaultDirectory = ({ directory }: Machine): string => join(directory, 'state', 'quorate');
 const directoryOf = (parent: string, number: number): string => nodeDirectory(parent, `n${number}@127.0.0.1`);
 const hasState = async (path: string): Promise<boolean> => (await inspectDataDirectory(path)) !== null;
 
@@ -21,17 +21,17 @@ async function runUnjoined(machine: Machine, number: number, ...more: string[]):
 
 test('reset deletes nothing while one of the selected nodes runs', async (context) => {
   const machine = await Machine.create(context);
-  const { folder } = machine;
-  const reset = ['reset', '--data-dir', folder];
-  const remaining = (): Promise<boolean[]> => Promise.all([1, 2].map((n) => hasState(directoryOf(folder, n))));
+  const { directory } = machine;
+  const reset = ['reset', '--data-dir', directory];
+  const remaining = (): Promise<boolean[]> => Promise.all([1, 2].map((n) => hasState(directoryOf(directory, n))));
   assert.equal((await machine.run(reset)).status, 0, 'an empty directory is not an error');
-  await runUnjoined(machine, 1, '--data-dir', folder);
-  const running = machine.start(['node', '2', '--data-dir', folder, '--no-repl']);
+  await runUnjoined(machine, 1, '--data-dir', directory);
+  const running = machine.start(['node', '2', '--data-dir', directory, '--no-repl']);
   await running.until(/node_started/);
 
   const refused = await machine.run(reset);
   assert.equal(refused.status, EXIT_CODES.nameTaken.code);
-  assert.ok(refused.stderr.includes(directoryOf(folder, 2)), refused.stderr);
+  assert.ok(refused.stderr.includes(directoryOf(directory, 2)), refused.stderr);
   assert.deepEqual(await remaining(), [true, true]);
 
   running.kill('SIGTERM');
@@ -64,15 +64,15 @@ test('reset deletes keys only in a directory that is named, and leaves other fil
 
 test('reset prints the command for a data directory that it was not asked to delete', async (context) => {
   const machine = await Machine.create(context);
-  const { folder } = machine;
-  await runUnjoined(machine, 1, '--data-dir', folder);
-  const unencoded = await machine.run(['reset', '--data-dir', join(folder, 'n1@127.0.0.1')]);
+  const { directory } = machine;
+  await runUnjoined(machine, 1, '--data-dir', directory);
+  const unencoded = await machine.run(['reset', '--data-dir', join(directory, 'n1@127.0.0.1')]);
   assert.equal(unencoded.status, EXIT_CODES.state.code);
-  assert.ok(unencoded.stderr.includes(`quorate reset --data-dir ${directoryOf(folder, 1)}`), unencoded.stderr);
+  assert.ok(unencoded.stderr.includes(`quorate reset --data-dir ${directoryOf(directory, 1)}`), unencoded.stderr);
 
-  const renamed = join(folder, 'first');
-  renameSync(directoryOf(folder, 1), renamed);
-  const { stdout } = await machine.run(['reset', '--data-dir', folder]);
+  const renamed = join(directory, 'first');
+  renameSync(directoryOf(directory, 1), renamed);
+  const { stdout } = await machine.run(['reset', '--data-dir', directory]);
   assert.ok(stdout.includes(`quorate reset --data-dir ${renamed}`), stdout);
   assert.equal(await hasState(renamed), true);
 });

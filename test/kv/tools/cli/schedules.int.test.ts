@@ -39,7 +39,7 @@ test('names and errors are printed with terminal control characters escaped', as
   await node.type(`cron(name, '@daily', () => Promise.reject(new Error(name))); 'scheduled'`, /scheduled/);
   await node.type(`await Paxtor.lock(name); 'locked'`, /locked/);
   const asked = [['schedules', 'run', name], ['schedules'], ['locks'], ['locks', '--json']];
-  const [run, schedules, locks, json] = await Promise.all(asked.map((words) => machine.run(words)));
+  const [run, schedules, locks, json] = await Promise.all(asked.map((args) => machine.run(args)));
   for (const printed of [run?.stderr, schedules?.stdout, locks?.stdout, json?.stdout]) {
     assert.match(printed ?? '', /a\\u001b\[2J\\u009b\\u202e/);
     assert.doesNotMatch(printed ?? '', /^b|(?!\n)[\p{Cc}\u202E]/mu);
@@ -60,7 +60,7 @@ test('a schedule that no instance runs any more is shown as overdue', async (con
   );
   assert.match((await machine.run(['schedules'])).stdout, /overdue .*schedule left/);
   const run = machine.start(['schedules', 'run', 'left']);
-  let said = '';
-  run.child.stderr?.on('data', (text) => (said += String(text)));
-  await until(() => said.includes('No instance'), 'the command to explain why it waits', 60_000);
+  let stderr = '';
+  run.child.stderr?.on('data', (text) => (stderr += String(text)));
+  await until(() => stderr.includes('No instance'), 'the command to explain why it waits', 60_000);
 });

@@ -41,12 +41,12 @@ const never = new AbortController().signal;
 test('each piped line runs after the previous line has settled', async () => {
   const { evaluate, seen } = createEcho();
   const [out, err] = [collect(), collect()];
-  const well = await runPiped(evaluate, Readable.from(['1\n2\n', '\n3']), {
+  const succeeded = await runPiped(evaluate, Readable.from(['1\n2\n', '\n3']), {
     output: createTextOutput(out.stream, err.stream),
     signal: never,
     mayBeQuoted: false,
   });
-  assert.deepEqual([well, out.text(), err.text()], [true, '1\n2\n3\n', '']);
+  assert.deepEqual([succeeded, out.text(), err.text()], [true, '1\n2\n3\n', '']);
   assert.deepEqual(seen, ['begin 1', 'end 1', 'begin 2', 'end 2', 'begin 3', 'end 3']);
 });
 
@@ -68,12 +68,12 @@ test('a statement may span several lines, and with mayBeQuoted a JSON string is 
 test('an error makes the run fail but does not stop the following lines', async () => {
   const { evaluate } = createEcho();
   const [out, err] = [collect(), collect()];
-  const well = await runPiped(evaluate, Readable.from(['!\n2\n']), {
+  const succeeded = await runPiped(evaluate, Readable.from(['!\n2\n']), {
     output: createTextOutput(out.stream, err.stream),
     signal: never,
     mayBeQuoted: false,
   });
-  assert.deepEqual([well, out.text(), err.text()], [false, '2\n', 'thrown\n']);
+  assert.deepEqual([succeeded, out.text(), err.text()], [false, '2\n', 'thrown\n']);
 });
 
 test('an input that ends in the middle of a statement is an error', async () => {

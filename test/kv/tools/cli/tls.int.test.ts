@@ -10,12 +10,12 @@ import { startProgram } from '../../../kit/programs.ts';
 const ALONE = { name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
 test('status reaches a node over TLS with the QUORATE_TLS variables', { skip: skipWithoutOpenssl() }, async (t) => {
-  const { folder, nodePaths: tls } = makeCertificates(t);
+  const { directory: directory, nodePaths: tls } = makeCertificates(t);
   const port = await freePort();
   const quorate = await startQuorate({ ...ALONE, tls, logger: false, threads: 0, epmd: { port } });
   t.after(() => quorate.stop());
   await quorate.ready();
-  const status = startProgram(t, process.execPath, [COMMAND, 'status', '--name', ALONE.name, '--data-dir', folder], {
+  const status = startProgram(t, process.execPath, [COMMAND, 'status', '--name', ALONE.name, '--data-dir', directory], {
     ERL_EPMD_PORT: String(port),
     QUORATE_COOKIE: ALONE.cookie,
     QUORATE_TLS_CERT: String(tls.cert),

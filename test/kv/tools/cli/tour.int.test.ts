@@ -16,7 +16,7 @@ test('the tour passes every check, exits with 0 and leaves no files behind', asy
   assert.doesNotMatch(stdout, /FAILED/);
   assert.match(stdout, /\[quorum:yes\] \[cluster:2\/3\]/);
   assert.match(stdout, /n3 was killed with SIGKILL/);
-  assert.deepEqual(readdirSync(machine.folder), []);
+  assert.deepEqual(readdirSync(machine.directory), []);
 });
 
 test('with --json each check is a line of JSON', { skip: unlessSoak }, async (context) => {
@@ -32,9 +32,9 @@ test('with --json each check is a line of JSON', { skip: unlessSoak }, async (co
 });
 
 /** Writes a script that runs the tour command with the given steps, and returns its path. */
-function writeTour(folder: string, steps: readonly object[]): string {
+function writeTour(directory: string, steps: readonly object[]): string {
   const url = (path: string): string => pathToFileURL(join(repositoryRoot, 'dist', path)).href;
-  const program = join(folder, 'tour.mjs');
+  const program = join(directory, 'tour.mjs');
   writeFileSync(
     program,
     `import { realEnv } from '${url('runtime/env.js')}';
@@ -55,23 +55,23 @@ test('a failed check is reported and gives exit code 1', async (context) => {
     { kind: 'check', node: 1, code: '1 + 1', expected: '3', withinMs: 100 },
     { kind: 'check', node: 1, code: 'nothing.there', expected: '4' },
   ];
-  const { status, stdout } = await machine.start([], writeTour(machine.folder, steps)).ended;
+  const { status, stdout } = await machine.start([], writeTour(machine.directory, steps)).ended;
   assert.equal(status, 1, stdout);
   assert.match(stdout, /expected {2}3\n {6}actual {4}2 {3}FAILED/);
   assert.match(stdout, /actual {4}ReferenceError: nothing is not defined {3}FAILED/);
   assert.match(stdout, /2 of 3 checks failed\./);
-  assert.deepEqual(readdirSync(machine.folder), ['tour.mjs']);
+  assert.deepEqual(readdirSync(machine.directory), ['tour.mjs']);
 });
 
 test('a tour without checks fails', async (context) => {
   const machine = await Machine.create(context);
-  assert.equal((await machine.start([], writeTour(machine.folder, [])).ended).status, 1);
+  assert.equal((await machine.start([], writeTour(machine.directory, [])).ended).status, 1);
 });
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   test(`a tour that is interrupted by ${signal} leaves no process and no file`, async (context) => {
     const machine = await Machine.create(context);
-    const program = writeTour(machine.folder, [
+    const program = writeTour(machine.directory, [
       { kind: 'start', node: 1 },
       { kind: 'check', node: 1, code: 'process.pid', expected: '' },
       { kind: 'check', node: 1, code: '1', expected: 'never', withinMs: 60_000 },
@@ -82,7 +82,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     tour.child.kill(signal);
     assert.equal((await tour.ended).status, 130);
     assert.ok(!isAlive(pid), 'the node must have exited');
-    assert.deepEqual(readdirSync(machine.folder), ['tour.mjs']);
+    assert.deepEqual(readdirSync(machine.directory), ['tour.mjs']);
   });
 }
 

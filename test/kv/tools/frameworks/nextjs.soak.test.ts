@@ -11,13 +11,19 @@ import { repositoryRoot } from '../../../tooling/repository.ts';
 test('Next.js shuts the node down only with NEXT_MANUAL_SIG_HANDLE, and the log says so', async (t) => {
   const application = await installWith(t, [...NEXT, 'typescript@5', '@types/node@20', '@types/react@19']);
   if (application === null) return;
-  const { folder } = application;
+  const { directory: directory } = application;
   // Next.js type-checks every file below its directory.
-  rmSync(join(folder, 'staged'), { recursive: true, force: true });
-  cpSync(join(repositoryRoot, 'examples', 'nextjs'), folder, { recursive: true });
+  rmSync(join(directory, 'staged'), { recursive: true, force: true });
+  cpSync(join(repositoryRoot, 'examples', 'nextjs'), directory, { recursive: true });
   const next = (args: readonly string[], env = {}): Program => {
-    const own = { NEXT_TELEMETRY_DISABLED: '1', QUORATE_DATA_DIR: join(folder, 'data'), XDG_CONFIG_HOME: folder };
-    return startProgram(t, process.execPath, ['node_modules/next/dist/bin/next', ...args], { ...own, ...env }, folder);
+    const own = { NEXT_TELEMETRY_DISABLED: '1', QUORATE_DATA_DIR: join(directory, 'data'), XDG_CONFIG_HOME: directory };
+    return startProgram(
+      t,
+      process.execPath,
+      ['node_modules/next/dist/bin/next', ...args],
+      { ...own, ...env },
+      directory,
+    );
   };
   const serveOneVisit = async (env: object): Promise<object> => {
     const port = await freePort();
@@ -26,7 +32,7 @@ test('Next.js shuts the node down only with NEXT_MANUAL_SIG_HANDLE, and the log 
     const visits: unknown = await (await fetch(`http://127.0.0.1:${port}/visits`, { method: 'POST' })).json();
     server.kill('SIGTERM');
     await server.ended();
-    const isUnlocked = !readdirSync(join(folder, 'data')).some((name) => name.startsWith('lock-'));
+    const isUnlocked = !readdirSync(join(directory, 'data')).some((name) => name.startsWith('lock-'));
     return { visits, isUnlocked, hasWarned: server.output().includes('shutdown_skipped') };
   };
 

@@ -10,12 +10,12 @@ import { GenServer, Next } from '../../../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult, NameRegistry } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { hasErlang, startErlang, startProgram } from '../../../kit/programs.ts';
-import { collectSpans, inSpan, linesOf, seen, type Seen } from '../../../kit/spans.ts';
+import { collectSpans, inSpan, linesOf, summarizeSpan, type SpanSummary } from '../../../kit/spans.ts';
 import { until } from '../../../kit/wait.ts';
 
 const cookie = 'traced';
 const exporter = collectSpans();
-const spans = (): Seen[] => exporter.getFinishedSpans().map(seen);
+const spans = (): SpanSummary[] => exporter.getFinishedSpans().map(summarizeSpan);
 after(traceCalls(api));
 beforeEach(() => exporter.reset());
 
@@ -39,20 +39,20 @@ class Witness extends GenServer<Traces, Call<unknown, Traces>> {
   }
 
   /** Replies with the active trace at the start of the call and after an `await`. */
-  override async handleCall(request: unknown, _from: From, told: Traces): Promise<CallResult<Traces, Traces>> {
-    if (request === 'recorded') return Next.reply(told, told);
+  override async handleCall(request: unknown, _from: From, recorded: Traces): Promise<CallResult<Traces, Traces>> {
+    if (request === 'recorded') return Next.reply(recorded, recorded);
     if (request === 'crash') throw new Error('on purpose');
     const first = traceNow();
     await new Promise((resolve) => setImmediate(resolve));
-    return Next.reply([first, traceNow()], told, { timeoutMs: 0 });
+    return Next.reply([first, traceNow()], recorded, { timeoutMs: 0 });
   }
 
-  override handleCast(_message: unknown, told: Traces): CastResult<Traces> {
-    return Next.noreply([...told, traceNow()]);
+  override handleCast(_message: unknown, recorded: Traces): CastResult<Traces> {
+    return Next.noreply([...recorded, traceNow()]);
   }
 
-  override handleInfo(_message: unknown, told: Traces): CastResult<Traces> {
-    return Next.noreply([...told, traceNow()]);
+  override handleInfo(_message: unknown, recorded: Traces): CastResult<Traces> {
+    return Next.noreply([...recorded, traceNow()]);
   }
 }
 
@@ -111,11 +111,11 @@ test('asynchronous requests and calls through a name registry belong to the trac
 });
 
 test('a call or send to an invalid destination fails in the same way inside and outside a trace', async () => {
-  const nobody = null as unknown as string;
-  for (const way of [() => GenServer.call(nobody, 1), async () => send(nobody, 1)]) {
-    const outside = await way().catch((error: unknown) => error);
+  const invalid = null as unknown as string;
+  for (const operation of [() => GenServer.call(invalid, 1), async () => send(invalid, 1)]) {
+    const outside = await operation().catch((error: unknown) => error);
     assert.ok(outside instanceof Error);
-    await inSpan('request', () => assert.rejects(way(), { name: outside.name, message: outside.message }));
+    await inSpan('request', () => assert.rejects(operation(), { name: outside.name, message: outside.message }));
   }
 });
 
@@ -128,8 +128,8 @@ test('a server is in the trace of its current message, and in no trace for timeo
   const [trace] = await inSpan('three', ask);
   assert.ok(trace);
   // The server has recorded only its own timeouts, which follow each reply.
-  const told = await Witness.call(witness, 'recorded');
-  assert.deepEqual(new Set(told), new Set([null]));
+  const recorded = await Witness.call(witness, 'recorded');
+  assert.deepEqual(new Set(recorded), new Set([null]));
   await GenServer.stop(witness);
   assert.equal(spans().length, 9);
 });
@@ -160,10 +160,10 @@ test('one trace spans two OS processes and the threads of one of them', async (t
     assert.equal(await GenServer.call(front, 'order'), 'booked');
     return traceNow();
   });
-  const all = (): Seen[] => {
+  const all = (): SpanSummary[] => {
     const printed = Array.from(
       program.output().matchAll(/^span (.*)$/gm),
-      ([, text]) => JSON.parse(text ?? '') as Seen,
+      ([, text]) => JSON.parse(text ?? '') as SpanSummary,
     );
     return [...spans(), ...printed];
   };
@@ -219,8 +219,8 @@ test('an Erlang node receives traced messages without a token, and its seq_trace
     await GenServer.call(pid, 5);
   });
   // `[]` means that the message had no token.
-  for (const came of ['1', '2', "{'$gen_cast',3}", '4', '5']) {
-    await until(() => erlang.output().includes(`\n${came} []\n`), `${came} without a token`);
+  for (const message of ['1', '2', "{'$gen_cast',3}", '4', '5']) {
+    await until(() => erlang.output().includes(`\n${message} []\n`), `${message} without a token`);
   }
   await GenServer.stop(witness);
   assert.deepEqual(linesOf(spans()), [

@@ -6,8 +6,8 @@ import { test } from 'node:test';
 import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
 import { observeMetrics, traceCalls } from '../../../../kv/tools/otel/index.ts';
 import { GenServer, Next, type CallResult, type From } from '../../../../supervisors/index.ts';
-import { collectSpans, inSpan, linesOf, seen } from '../../../kit/spans.ts';
-import { withInside } from '../../kit/cluster-inside.ts';
+import { collectSpans, inSpan, linesOf, summarizeSpan } from '../../../kit/spans.ts';
+import { withCluster } from '../../kit/cluster-inside.ts';
 import { paxosKvOf } from '../../kit/bound.ts';
 
 class Echo extends GenServer {
@@ -38,7 +38,7 @@ class Reader extends MetricReader {
 }
 
 test('the OpenTelemetry SDK collects the same metrics as Prometheus until the node stops', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first, second] = (await cluster.startSettled(1, 2)) as [Quorate, Quorate];
     const reader = new Reader();
     const provider = new MeterProvider({ readers: [reader] });
@@ -64,7 +64,7 @@ test('the OpenTelemetry SDK collects the same metrics as Prometheus until the no
   }));
 
 test('store operations create spans, and their internal messages do not', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [first] = await cluster.startSettled(1, 2, 3);
     const exporter = collectSpans();
     const stop = traceCalls(api);
@@ -81,7 +81,7 @@ test('store operations create spans, and their internal messages do not', (t) =>
     await PaxosKV.get('k');
     stop();
     await inSpan('untraced', () => PaxosKV.get('k'));
-    const spans = exporter.getFinishedSpans().map(seen);
+    const spans = exporter.getFinishedSpans().map(summarizeSpan);
     assert.deepEqual(linesOf(spans), [
       'CLIENT call < INTERNAL request',
       'CLIENT change PaxosKV (write_once) < INTERNAL request',
@@ -103,14 +103,17 @@ test('store operations create spans, and their internal messages do not', (t) =>
   }));
 
 test('the gauges of a peer are updated when the peer stops answering or leaves', () =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     const [{ node }] = (await cluster.startSettled(1, 2)) as [Quorate];
-    const looks = [[{ node: 'a', queuedBytes: 1, roundTripMs: 2 }], [{ node: 'a', queuedBytes: 9, roundTripMs: null }]];
+    const snapshots = [
+      [{ node: 'a', queuedBytes: 1, roundTripMs: 2 }],
+      [{ node: 'a', queuedBytes: 9, roundTripMs: null }],
+    ];
     const metrics: Quorate['metrics'] = async () => ({
       cluster: null,
       threads: [],
       buckets: [],
-      peers: looks.shift() ?? [],
+      peers: snapshots.shift() ?? [],
     });
     const reader = new Reader();
     observeMetrics({ node, metrics }, new MeterProvider({ readers: [reader] }).getMeter('quorate'));
@@ -128,7 +131,7 @@ test('the gauges of a peer are updated when the peer stops answering or leaves',
   }));
 
 test('a trace context that the propagator cannot read does not crash the server', (t) =>
-  withInside(async (cluster) => {
+  withCluster(async (cluster) => {
     await cluster.startSettled(1, 2);
     collectSpans();
     t.after(traceCalls(api));

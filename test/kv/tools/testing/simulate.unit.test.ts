@@ -305,17 +305,17 @@ describe('a finished simulation', () => {
   });
 
   it('is closed by the next simulation if the test runner has abandoned it', async () => {
-    const givenUp = assert.rejects(
+    const abandoned = assert.rejects(
       simulate({ seeds: 1000 }, (cluster) => cluster.advance(1e9)),
       { code: 'closed', message: /one at a time/ },
     );
     await new Promise((resolve) => setTimeout(resolve, 500));
     await simulate({}, ({ nodes: [n1] }) => n1.run(() => PaxosKV.put('apple', 1)));
-    await givenUp;
+    await abandoned;
   });
 });
 
-const BAD: readonly (readonly [options: object, message: RegExp])[] = [
+const INVALID_OPTIONS: readonly (readonly [options: object, message: RegExp])[] = [
   [{ node: 3 }, /there is no option node\b.* nodes, seed/],
   [{ nodes: 0 }, /nodes must be a whole number from 1 to 64, not 0/],
   [{ seed: 1.5 }, /seed must be a whole number/],
@@ -326,7 +326,7 @@ const BAD: readonly (readonly [options: object, message: RegExp])[] = [
   [{ storage: 'tape' }, /storage must be 'memory' or 'disk'/],
 ];
 
-for (const [options, message] of BAD) {
+for (const [options, message] of INVALID_OPTIONS) {
   it(`simulate rejects ${JSON.stringify(options)} and describes the valid values`, () =>
     assert.rejects(
       simulate(options as SimulateOptions, () => undefined),

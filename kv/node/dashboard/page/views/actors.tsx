@@ -1,19 +1,19 @@
 /** The actors view: durable actors with their node, state and timers, and the details of the selected actor. */
 import type { JSX } from 'preact';
-import type { ActorsAnswer, ObservedActor } from '../../answers.ts';
+import type { ActorsResponse, ObservedActor } from '../../answers.ts';
 import { bytes, count, duration } from '../format.ts';
-import { Card, Cut, Empty, Find, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../parts.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 const ACTORS_MS = 3000;
 const ACTOR_MS = 2000;
 
 export function ActorsView(): JSX.Element {
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   const { find = '', type, key = '' } = chosen;
-  const { value, problem } = usePolled<ActorsAnswer>(`actors?${new URLSearchParams({ find })}`, ACTORS_MS);
+  const { value, problem } = usePolled<ActorsResponse>(`actors?${new URLSearchParams({ find })}`, ACTORS_MS);
   const isPartial = value !== null && value.partialTypes.length > 0;
   const open = (one: ObservedActor): string => linkTo('actors', { find, type: one.type, key: one.key });
   return (
@@ -22,7 +22,7 @@ export function ActorsView(): JSX.Element {
       <Card
         title="Actors"
         note={value === null ? '' : `${count(value.total)}${isPartial ? ' or more' : ''}`}
-        tools={<Find view="actors" what="Filter by type or key" />}
+        tools={<Filter view="actors" what="Filter by type or key" />}
       >
         {problem !== null && <p class="bad">{problem}</p>}
         {isPartial && (
@@ -40,21 +40,21 @@ export function ActorsView(): JSX.Element {
             chosen={JSON.stringify([type, key])}
             columns={[
               { title: 'Type', cell: (one) => one.type },
-              { title: 'Key', look: 'name', cell: (one) => <a href={open(one)}>{one.key || '""'}</a> },
+              { title: 'Key', className: 'name', cell: (one) => <a href={open(one)}>{one.key || '""'}</a> },
               { title: 'Node', cell: (one) => <Place actor={one} /> },
-              { title: 'State', look: 'mono long wide', cell: (one) => <State actor={one} /> },
+              { title: 'State', className: 'mono long wide', cell: (one) => <State actor={one} /> },
               { title: 'Timers', cell: (one) => <Timers actor={one} /> },
             ]}
           />
         )}
-        {value !== null && <Cut total={value.total} shown={value.shown.length} />}
+        {value !== null && <TruncationNote total={value.total} shown={value.shown.length} />}
       </Card>
     </>
   );
 }
 
 function OneActor({ type, name }: { readonly type: string; readonly name: string }): JSX.Element {
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   const path = `actor?${new URLSearchParams({ type, key: name })}`;
   const { value: actor, problem } = usePolled<ObservedActor | null>(path, ACTOR_MS);
   const close = (
@@ -93,7 +93,7 @@ function State({ actor: { state, stateBytes } }: ActorProps): JSX.Element {
 }
 
 function Timers({ actor: { timers } }: ActorProps): JSX.Element {
-  const { nowAtMs } = useSeen().cluster;
+  const { nowAtMs } = useDashboard().cluster;
   if (timers.total === 0) return <span class="soft">none</span>;
   return (
     <>

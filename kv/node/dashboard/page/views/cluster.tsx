@@ -3,27 +3,27 @@ import type { JSX } from 'preact';
 import type { Advice, ObservedNode } from '../../answers.ts';
 import { Spark, SPARK_MAX } from '../chart.tsx';
 import { bytes, clock, count, duration, millis, moment } from '../format.ts';
-import type { Moment } from '../history.ts';
-import { ReachMap } from '../map.tsx';
+import type { Sample } from '../history.ts';
+import { Topology } from '../map.tsx';
 import { Card, Command, Empty, NodeLink, Pill, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
-import { roleOf, useSeen } from '../seen.ts';
-import { tellAll, type Told } from '../tell.ts';
+import { roleOf, useDashboard } from '../seen.ts';
+import { mergeEvents, type MergedEvent } from '../tell.ts';
 
-const HAPPENED_MAX = 40;
+const EVENTS_MAX = 40;
 
 export function ClusterView(): JSX.Element {
-  const { cluster } = useSeen();
+  const { cluster } = useDashboard();
   return (
     <>
       {cluster.advice
         .filter(({ level }) => level !== 'info')
         .map((advice) => (
-          <Need key={advice.title} advice={advice} />
+          <Alert key={advice.title} advice={advice} />
         ))}
       <Notes notes={cluster.advice.filter(({ level }) => level === 'info')} />
       <Card title="Connections" note="round-trip time" wide={7} isEven>
-        <ReachMap />
+        <Topology />
       </Card>
       <Card title="Recent events" wide={5} isEven>
         <Feed nodes={cluster.nodes} />
@@ -34,8 +34,8 @@ export function ClusterView(): JSX.Element {
   );
 }
 
-function Need({ advice: { level, title, text, command } }: { readonly advice: Advice }): JSX.Element {
-  const { shortAll } = useSeen();
+function Alert({ advice: { level, title, text, command } }: { readonly advice: Advice }): JSX.Element {
+  const { shortAll } = useDashboard();
   const health = level === 'error' ? 'error' : 'warning';
   return (
     <section class={`card alert c12 ${health}`} role={level === 'error' ? 'alert' : 'status'}>
@@ -52,18 +52,18 @@ function Need({ advice: { level, title, text, command } }: { readonly advice: Ad
 }
 
 function Feed({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Element {
-  const { cluster } = useSeen();
-  const told = tellAll(nodes, HAPPENED_MAX);
-  if (told.length === 0)
+  const { cluster } = useDashboard();
+  const merged = mergeEvents(nodes, EVENTS_MAX);
+  if (merged.length === 0)
     return <Empty>No events yet. Crashes, lost connections, stalls and log messages appear here.</Empty>;
   return (
     <ol class="feed" tabIndex={0} aria-label="Recent events, newest first">
-      {told.map((one) => (
+      {merged.map((one) => (
         <li key={`${one.node} ${one.number}`}>
           <time title={new Date(one.atMs).toISOString()}>
             {isToday(one.atMs, cluster.nowAtMs) ? clock(one.atMs) : moment(one.atMs, cluster.nowAtMs)}
           </time>
-          <Line told={one} />
+          <EventLine merged={one} />
         </li>
       ))}
     </ol>
@@ -72,7 +72,7 @@ function Feed({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Eleme
 
 /** Conditions that end without an operator, such as a state transfer. */
 function Notes({ notes }: { readonly notes: readonly Advice[] }): JSX.Element | null {
-  const { shortAll } = useSeen();
+  const { shortAll } = useDashboard();
   if (notes.length === 0) return null;
   return (
     <section class="card alert c12" role="status">
@@ -91,8 +91,8 @@ function Notes({ notes }: { readonly notes: readonly Advice[] }): JSX.Element | 
 const isToday = (atMs: number, nowMs: number): boolean =>
   new Date(atMs).toDateString() === new Date(nowMs).toDateString();
 
-function Line({ told: one }: { readonly told: Told }): JSX.Element {
-  const { short, shortAll } = useSeen();
+function EventLine({ merged: one }: { readonly merged: MergedEvent }): JSX.Element {
+  const { short, shortAll } = useDashboard();
   const often = one.times > 1 ? <span class="soft"> ({one.times} times)</span> : null;
   switch (one.kind) {
     case 'up':
@@ -140,12 +140,12 @@ function Line({ told: one }: { readonly told: Told }): JSX.Element {
 
 /** The four main metrics, each with a sparkline. */
 function Tiles(): JSX.Element {
-  const { moments, work } = useSeen();
-  const last = moments.at(-1);
+  const { samples, work } = useDashboard();
+  const last = samples.at(-1);
   const longest = work === null ? null : longestWait(work);
-  const all = (of: (one: Moment) => number | null): (number | null)[] => moments.slice(-SPARK_MAX).map(of);
-  const total = ({ rates }: Moment): number | null => (rates === null ? null : rates.put + rates.read + rates.change);
-  const delay = ({ delayMs }: Moment): number => Math.max(0, ...Object.values(delayMs));
+  const all = (of: (one: Sample) => number | null): (number | null)[] => samples.slice(-SPARK_MAX).map(of);
+  const total = ({ rates }: Sample): number | null => (rates === null ? null : rates.put + rates.read + rates.change);
+  const delay = ({ delayMs }: Sample): number => Math.max(0, ...Object.values(delayMs));
   const operations = last === undefined ? null : total(last);
   return (
     <section class="card c12 tiles" aria-label="Main metrics">
@@ -158,9 +158,9 @@ function Tiles(): JSX.Element {
       />
       <Tile
         label="p99 latency"
-        figure={last?.slowestMs == null ? '–' : millis(last.slowestMs)}
-        unit={last?.halfMs == null ? 'no operations' : `p50 ${millis(last.halfMs)}`}
-        values={all((one) => one.slowestMs)}
+        figure={last?.p99Ms == null ? '–' : millis(last.p99Ms)}
+        unit={last?.p50Ms == null ? 'no operations' : `p50 ${millis(last.p50Ms)}`}
+        values={all((one) => one.p99Ms)}
         view="metrics"
       />
       <Tile
@@ -186,7 +186,7 @@ function Tiles(): JSX.Element {
 function longestWait({
   locks,
   nowAtMs,
-}: NonNullable<ReturnType<typeof useSeen>['work']>): { ms: number; name: string } | null {
+}: NonNullable<ReturnType<typeof useDashboard>['work']>): { ms: number; name: string } | null {
   const waits = locks.shown.flatMap(({ name, waiters }) =>
     waiters.map(({ sinceAtMs }) => ({ name, ms: nowAtMs - sinceAtMs })),
   );
@@ -215,8 +215,8 @@ function Tile({ label, figure, unit, values, view }: TileProps): JSX.Element {
 }
 
 function Nodes(): JSX.Element {
-  const { cluster, moments } = useSeen();
-  const busy = moments.at(-1)?.busy ?? {};
+  const { cluster, samples } = useDashboard();
+  const busy = samples.at(-1)?.busy ?? {};
   const sum = (node: ObservedNode, of: 'processes' | 'heapUsedBytes'): number =>
     node.report?.threads.reduce((all, thread) => all + thread[of], 0) ?? 0;
   return (
@@ -229,25 +229,25 @@ function Nodes(): JSX.Element {
           { title: 'Status', cell: (node) => <Role node={node} /> },
           {
             title: 'Uptime',
-            look: 'wide',
+            className: 'wide',
             cell: ({ report }) => (report === null ? '' : duration(report.nowAtMs - report.startedAtMs)),
           },
           {
             title: 'Utilization',
-            look: 'right',
+            className: 'right',
             cell: ({ node }) => (busy[node] === undefined ? '–' : `${Math.round(busy[node] * 100)} %`),
           },
           {
             title: 'Heap',
-            look: 'right',
+            className: 'right',
             cell: (node) => (node.report === null ? '–' : bytes(sum(node, 'heapUsedBytes'))),
           },
           {
             title: 'Processes',
-            look: 'right wide',
+            className: 'right wide',
             cell: (node) => (node.report === null ? '–' : count(sum(node, 'processes'))),
           },
-          { title: 'Node.js', look: 'wide soft', cell: ({ report }) => report?.osProcess.node ?? '' },
+          { title: 'Node.js', className: 'wide soft', cell: ({ report }) => report?.osProcess.node ?? '' },
         ]}
       />
     </Card>
@@ -255,7 +255,7 @@ function Nodes(): JSX.Element {
 }
 
 export function Role({ node }: { readonly node: ObservedNode }): JSX.Element {
-  const { cluster } = useSeen();
+  const { cluster } = useDashboard();
   const [role, health] = roleOf(cluster, node);
   if (node.failure === 'no_reporter') return <span class="soft">sends no dashboard data</span>;
   return health === 'none' ? <span class="soft">{role}</span> : <Pill health={health}>{role}</Pill>;

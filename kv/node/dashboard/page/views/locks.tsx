@@ -2,20 +2,20 @@
 import type { JSX } from 'preact';
 import type { Holder, ObservedLock } from '../../answers.ts';
 import { duration } from '../format.ts';
-import { Card, Cut, Do, Empty, Find, NodeLink, Table, Unknown } from '../parts.tsx';
+import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table, Unavailable } from '../parts.tsx';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 export function LocksView(): JSX.Element {
-  const { work, chosen } = useSeen();
-  if (work === null) return <Unknown title="Locks" />;
+  const { work, chosen } = useDashboard();
+  if (work === null) return <Unavailable title="Locks" />;
   const { locks, waiting, nowAtMs } = work;
   const opened = locks.shown.find(({ id }) => id === chosen['lock']);
   const note = `${locks.total} held, ${waiting} waiting`;
   return (
     <>
       {opened !== undefined && <OneLock lock={opened} nowAtMs={nowAtMs} />}
-      <Card title="Locks" note={note} tools={<Find view="locks" what="Filter by name" />}>
+      <Card title="Locks" note={note} tools={<Filter view="locks" what="Filter by name" />}>
         {locks.total === 0 && (
           <Empty>
             {chosen['find'] === undefined ? (
@@ -33,24 +33,24 @@ export function LocksView(): JSX.Element {
             keyOf={({ id }) => id}
             chosen={opened?.id}
             columns={[
-              { title: 'Name', look: 'name', cell: (lock) => <Name lock={lock} isOpen={lock === opened} /> },
+              { title: 'Name', className: 'name', cell: (lock) => <Name lock={lock} isOpen={lock === opened} /> },
               { title: 'Holder', cell: ({ holders }) => <Holders holders={holders} /> },
-              { title: 'Held for', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+              { title: 'Held for', className: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
               {
                 title: 'Fencing token',
-                look: 'wide',
+                className: 'wide',
                 cell: ({ holders }) => <Token token={holders[0]?.token ?? null} />,
               },
               {
                 title: 'Waiters',
-                look: 'right',
+                className: 'right',
                 cell: ({ waiting: all }) => (all === 0 ? <span class="soft">–</span> : all),
               },
-              { title: '', look: 'right wide', cell: (lock) => <Release lock={lock} /> },
+              { title: '', className: 'right wide', cell: (lock) => <Release lock={lock} /> },
             ]}
           />
         )}
-        <Cut total={locks.total} shown={locks.shown.length} />
+        <TruncationNote total={locks.total} shown={locks.shown.length} />
       </Card>
     </>
   );
@@ -80,7 +80,7 @@ export function Token({ token }: { readonly token: number | null }): JSX.Element
 }
 
 function Name({ lock, isOpen }: { readonly lock: ObservedLock; readonly isOpen: boolean }): JSX.Element {
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   return (
     <a href={linkTo('locks', { ...chosen, lock: isOpen ? '' : lock.id })} aria-expanded={isOpen}>
       {lock.name}
@@ -90,14 +90,16 @@ function Name({ lock, isOpen }: { readonly lock: ObservedLock; readonly isOpen: 
 
 function Release({ lock: { id, holders } }: { readonly lock: ObservedLock }): JSX.Element | null {
   if (holders.length === 0) return null;
-  return <Do action={{ kind: 'release', id }} label="Release" sure="This interrupts the work of the holder." />;
+  return (
+    <ActionButton action={{ kind: 'release', id }} label="Release" warning="This interrupts the work of the holder." />
+  );
 }
 
 /** The holders and the queue of the selected lock. */
 function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowAtMs: number }): JSX.Element {
   const held = lock.holders.map((one) => ({ ...one, turn: 'holder' }));
   const rows = [...held, ...lock.waiters.map((one, i) => ({ ...one, turn: `${i + 1}` }))];
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   const tools = (
     <>
       <Release lock={lock} />
@@ -112,11 +114,11 @@ function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowA
         rows={rows}
         keyOf={({ turn, process, sinceAtMs }) => `${turn} ${process} ${sinceAtMs}`}
         columns={[
-          { title: 'Position', look: 'narrow', cell: ({ turn }) => turn },
+          { title: 'Position', className: 'narrow', cell: ({ turn }) => turn },
           { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-          { title: 'Process', look: 'wide mono soft', cell: ({ process }) => process },
-          { title: 'Fencing token', look: 'mono soft long', cell: ({ token }) => token ?? '' },
-          { title: 'Duration', look: 'right', cell: ({ sinceAtMs }) => duration(nowAtMs - sinceAtMs) },
+          { title: 'Process', className: 'wide mono soft', cell: ({ process }) => process },
+          { title: 'Fencing token', className: 'mono soft long', cell: ({ token }) => token ?? '' },
+          { title: 'Duration', className: 'right', cell: ({ sinceAtMs }) => duration(nowAtMs - sinceAtMs) },
         ]}
       />
     </Card>

@@ -2,20 +2,20 @@
  * The processes view: the processes with the longest mailboxes or the most memory, and the details of the selected one.
  */
 import type { JSX } from 'preact';
-import type { ObservedProcess, ProcessAnswer, ProcessesAnswer } from '../../answers.ts';
+import type { ObservedProcess, ProcessResponse, ProcessesResponse } from '../../answers.ts';
 import { bytes, count } from '../format.ts';
-import { Card, Cut, Do, Empty, Find, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table } from '../parts.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 const PROCESSES_MS = 2500;
 const PROCESS_MS = 1500;
 
 export function ProcessesView(): JSX.Element {
-  const { chosen, short } = useSeen();
+  const { chosen, short } = useDashboard();
   const by = chosen['by'] === 'memory' ? 'memory' : 'mailbox';
-  const { value, problem } = usePolled<ProcessesAnswer>(
+  const { value, problem } = usePolled<ProcessesResponse>(
     `processes?${new URLSearchParams({ by, find: chosen['find'] ?? '' })}`,
     PROCESSES_MS,
   );
@@ -41,7 +41,7 @@ export function ProcessesView(): JSX.Element {
         tools={
           <>
             {order}
-            <Find view="processes" what="Filter by name" />
+            <Filter view="processes" what="Filter by name" />
           </>
         }
       >
@@ -58,7 +58,7 @@ export function ProcessesView(): JSX.Element {
             columns={[
               {
                 title: 'Process',
-                look: 'name',
+                className: 'name',
                 cell: (one) => (
                   <>
                     <a href={open(one)}>{one.name ?? one.runs}</a>
@@ -66,16 +66,16 @@ export function ProcessesView(): JSX.Element {
                   </>
                 ),
               },
-              { title: 'Code', look: 'wide soft', cell: ({ name, runs }) => (name === null ? '' : runs) },
+              { title: 'Code', className: 'wide soft', cell: ({ name, runs }) => (name === null ? '' : runs) },
               { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-              { title: 'Thread', look: 'right wide', cell: ({ thread }) => thread },
-              { title: 'Mailbox', look: 'right', cell: ({ mailbox }) => <Amount value={mailbox} show={count} /> },
-              { title: 'Memory', look: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
-              { title: 'Status', look: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waiting' : 'running') },
+              { title: 'Thread', className: 'right wide', cell: ({ thread }) => thread },
+              { title: 'Mailbox', className: 'right', cell: ({ mailbox }) => <Amount value={mailbox} show={count} /> },
+              { title: 'Memory', className: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
+              { title: 'Status', className: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waiting' : 'running') },
             ]}
           />
         )}
-        {value !== null && <Cut total={value.total} shown={value.shown.length} />}
+        {value !== null && <TruncationNote total={value.total} shown={value.shown.length} />}
       </Card>
     </>
   );
@@ -86,8 +86,8 @@ function Amount({ value, show }: { readonly value: number; readonly show: (value
 }
 
 function OneProcess({ node, id }: { readonly node: string; readonly id: string }): JSX.Element {
-  const { chosen } = useSeen();
-  const polled = usePolled<ProcessAnswer | null>(`process?${new URLSearchParams({ node, id })}`, PROCESS_MS);
+  const { chosen } = useDashboard();
+  const polled = usePolled<ProcessResponse | null>(`process?${new URLSearchParams({ node, id })}`, PROCESS_MS);
   const one = polled.value;
   const { process: _process, node: _node, ...others } = chosen;
   const close = (
@@ -104,10 +104,10 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
   const tools = (
     <>
       {!one.isInternal && (
-        <Do
+        <ActionButton
           action={{ kind: 'stop', node, id }}
           label="Stop"
-          sure="This sends a shutdown signal. A supervisor may restart the process."
+          warning="This sends a shutdown signal. A supervisor may restart the process."
         />
       )}
       {close}

@@ -2,21 +2,21 @@
 import type { JSX } from 'preact';
 import type { ObservedSchedule, ObservedTick } from '../../answers.ts';
 import { duration, millis, moment, when } from '../format.ts';
-import { Card, Cut, Do, Empty, Find, NodeLink, Pill, Table, Unknown } from '../parts.tsx';
+import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Pill, Table, Unavailable } from '../parts.tsx';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 const PAST_MAX = 20;
 
 export function SchedulesView(): JSX.Element {
-  const { work, chosen } = useSeen();
-  if (work === null) return <Unknown title="Schedules" />;
+  const { work, chosen } = useDashboard();
+  if (work === null) return <Unavailable title="Schedules" />;
   const { schedules, nowAtMs } = work;
   const opened = schedules.shown.find(({ name }) => name === chosen['schedule']);
   return (
     <>
       {opened !== undefined && <Runs schedule={opened} nowAtMs={nowAtMs} />}
-      <Card title="Schedules" note={`${schedules.total}`} tools={<Find view="schedules" what="Filter by name" />}>
+      <Card title="Schedules" note={`${schedules.total}`} tools={<Filter view="schedules" what="Filter by name" />}>
         {schedules.total === 0 && (
           <Empty>
             {chosen['find'] === undefined ? (
@@ -35,17 +35,25 @@ export function SchedulesView(): JSX.Element {
               keyOf={({ name }) => name}
               chosen={opened?.name}
               columns={[
-                { title: 'Schedule', look: 'name', cell: (one) => <Name schedule={one} /> },
+                { title: 'Schedule', className: 'name', cell: (one) => <Name schedule={one} /> },
                 { title: 'Next run', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
                 { title: 'Recent runs', cell: ({ past }) => <Past past={past} /> },
-                { title: 'Last run', look: 'long last', cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} /> },
-                { title: '', look: 'right', cell: ({ name }) => <Do action={{ kind: 'run', name }} label="Run now" /> },
+                {
+                  title: 'Last run',
+                  className: 'long last',
+                  cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} />,
+                },
+                {
+                  title: '',
+                  className: 'right',
+                  cell: ({ name }) => <ActionButton action={{ kind: 'run', name }} label="Run now" />,
+                },
               ]}
             />
             <Legend />
           </div>
         )}
-        <Cut total={schedules.total} shown={schedules.shown.length} />
+        <TruncationNote total={schedules.total} shown={schedules.shown.length} />
       </Card>
     </>
   );
@@ -60,7 +68,7 @@ interface ScheduleProps {
 function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
   const { name, past } = schedule;
   const close = (
-    <a class="button" href={linkTo('schedules', { ...useSeen().chosen, schedule: '' })}>
+    <a class="button" href={linkTo('schedules', { ...useDashboard().chosen, schedule: '' })}>
       Close
     </a>
   );
@@ -72,7 +80,7 @@ function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
         columns={[
           { title: 'Scheduled time', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
           { title: 'Outcome', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
-          { title: 'Error', look: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
+          { title: 'Error', className: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
         ]}
       />
     </Card>
@@ -80,7 +88,7 @@ function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
 }
 
 function Name({ schedule: { name, when: given, timeZone } }: { readonly schedule: ObservedSchedule }): JSX.Element {
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   return (
     <>
       <a href={linkTo('schedules', { ...chosen, schedule: name })}>{name}</a>
@@ -168,10 +176,10 @@ function Past({ past }: { readonly past: readonly ObservedTick[] }): JSX.Element
 }
 
 function Outcome({ tick, nowAtMs }: { readonly tick: ObservedTick; readonly nowAtMs: number }): JSX.Element {
-  const look = tick.outcome === 'done' ? '' : tick.outcome === 'skipped' ? 'soft' : 'bad';
+  const className = tick.outcome === 'done' ? '' : tick.outcome === 'skipped' ? 'soft' : 'bad';
   return (
     <div>
-      <span class={look}>{tick.outcome}</span>
+      <span class={className}>{tick.outcome}</span>
       {tick.node !== null && (
         <>
           {' '}

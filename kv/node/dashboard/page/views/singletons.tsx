@@ -1,13 +1,13 @@
 /** The singletons view: the node of each singleton, and the leader of each election with its value. */
 import type { JSX } from 'preact';
-import type { WorkAnswer } from '../../answers.ts';
-import { Card, Cut, Do, Empty, Find, Table, Unknown } from '../parts.tsx';
-import { useSeen } from '../seen.ts';
+import type { CoordinationResponse } from '../../answers.ts';
+import { Card, TruncationNote, ActionButton, Empty, Filter, Table, Unavailable } from '../parts.tsx';
+import { useDashboard } from '../seen.ts';
 import { Holders, sinceText, Token } from './locks.tsx';
 
 export function SingletonsView(): JSX.Element {
-  const { work } = useSeen();
-  if (work === null) return <Unknown title="Singletons" />;
+  const { work } = useDashboard();
+  if (work === null) return <Unavailable title="Singletons" />;
   return (
     <>
       <Singletons work={work} />
@@ -16,13 +16,13 @@ export function SingletonsView(): JSX.Element {
   );
 }
 
-function Singletons({ work: { singletons, nowAtMs } }: { readonly work: WorkAnswer }): JSX.Element {
-  const { chosen } = useSeen();
+function Singletons({ work: { singletons, nowAtMs } }: { readonly work: CoordinationResponse }): JSX.Element {
+  const { chosen } = useDashboard();
   return (
     <Card
       title="Singletons"
       note={`${singletons.total} running`}
-      tools={<Find view="singletons" what="Filter by name" />}
+      tools={<Filter view="singletons" what="Filter by name" />}
     >
       {singletons.total === 0 && (
         <Empty>
@@ -41,31 +41,35 @@ function Singletons({ work: { singletons, nowAtMs } }: { readonly work: WorkAnsw
           rows={singletons.shown}
           keyOf={({ id }) => id}
           columns={[
-            { title: 'Name', look: 'name', cell: ({ name }) => name },
+            { title: 'Name', className: 'name', cell: ({ name }) => name },
             { title: 'Node', cell: ({ holders }) => <Holders holders={holders} /> },
-            { title: 'Uptime', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-            { title: 'Standbys', look: 'right wide', cell: ({ waiting }) => waiting || <span class="soft">–</span> },
+            { title: 'Uptime', className: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+            {
+              title: 'Standbys',
+              className: 'right wide',
+              cell: ({ waiting }) => waiting || <span class="soft">–</span>,
+            },
             {
               title: '',
-              look: 'right',
+              className: 'right',
               cell: ({ id }) => (
-                <Do
+                <ActionButton
                   action={{ kind: 'move', id }}
                   label="Move"
-                  sure="This stops the singleton and starts it on another node."
+                  warning="This stops the singleton and starts it on another node."
                 />
               ),
             },
           ]}
         />
       )}
-      <Cut total={singletons.total} shown={singletons.shown.length} />
+      <TruncationNote total={singletons.total} shown={singletons.shown.length} />
     </Card>
   );
 }
 
-function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }): JSX.Element {
-  const { chosen } = useSeen();
+function Leaders({ work: { leaders, nowAtMs } }: { readonly work: CoordinationResponse }): JSX.Element {
+  const { chosen } = useDashboard();
   return (
     <Card title="Leaders" note={`${leaders.total} elected`}>
       {leaders.total === 0 && (
@@ -84,18 +88,18 @@ function Leaders({ work: { leaders, nowAtMs } }: { readonly work: WorkAnswer }):
           rows={leaders.shown}
           keyOf={({ id }) => id}
           columns={[
-            { title: 'Election', look: 'name', cell: ({ name }) => name },
+            { title: 'Election', className: 'name', cell: ({ name }) => name },
             { title: 'Leader', cell: ({ holders }) => <Holders holders={holders} /> },
-            { title: 'Leader for', look: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-            { title: 'Value', look: 'mono long', cell: ({ value }) => value ?? <span class="soft">–</span> },
+            { title: 'Leader for', className: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+            { title: 'Value', className: 'mono long', cell: ({ value }) => value ?? <span class="soft">–</span> },
             {
               title: 'Fencing token',
-              look: 'wide',
+              className: 'wide',
               cell: ({ holders }) => <Token token={holders[0]?.token ?? null} />,
             },
             {
               title: 'Other candidates',
-              look: 'right wide',
+              className: 'right wide',
               cell: ({ waiting }) => waiting || <span class="soft">–</span>,
             },
           ]}

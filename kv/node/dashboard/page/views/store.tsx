@@ -1,11 +1,11 @@
 /** The store view: the buckets, the keys of one bucket, and the value, lifetimes and replicas of the selected key. */
 import type { JSX } from 'preact';
-import type { KeyAnswer, KeysAnswer, StoreStatus } from '../../answers.ts';
+import type { KeyResponse, KeysResponse, StoreStatus } from '../../answers.ts';
 import { bytes, count, duration } from '../format.ts';
-import { Card, Cut, Empty, Find, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../parts.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 const DEFAULT_BUCKET = 'PaxosKV';
 /** This bucket is hidden, because locks, singletons, actors and schedules have their own views. */
@@ -15,9 +15,9 @@ const KEYS_MS = 3000;
 const KEY_MS = 2000;
 
 export function StoreView(): JSX.Element {
-  const { cluster, chosen } = useSeen();
+  const { cluster, chosen } = useDashboard();
   const bucket = chosen['bucket'] ?? DEFAULT_BUCKET;
-  const keys = usePolled<KeysAnswer>(`keys?${new URLSearchParams({ bucket, find: chosen['find'] ?? '' })}`, KEYS_MS);
+  const keys = usePolled<KeysResponse>(`keys?${new URLSearchParams({ bucket, find: chosen['find'] ?? '' })}`, KEYS_MS);
   return (
     <>
       <Buckets status={cluster.status} chosen={bucket} />
@@ -28,7 +28,7 @@ export function StoreView(): JSX.Element {
 }
 
 function Buckets({ status, chosen }: { readonly status: StoreStatus | null; readonly chosen: string }): JSX.Element {
-  const { cluster } = useSeen();
+  const { cluster } = useDashboard();
   const rows = (status?.buckets ?? []).filter(({ bucket }) => bucket !== LOCK_BUCKET);
   const report = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
     cluster.nodes.flatMap(({ report: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
@@ -43,11 +43,19 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
           keyOf={({ bucket }) => bucket}
           chosen={rows.length > 1 ? chosen : undefined}
           columns={[
-            { title: 'Name', look: 'name', cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a> },
+            {
+              title: 'Name',
+              className: 'name',
+              cell: ({ bucket }) => <a href={linkTo('store', { bucket })}>{bucket}</a>,
+            },
             { title: 'Runs on', cell: ({ nodes }) => status?.backend ?? <Nodes nodes={nodes} /> },
-            { title: 'Available', look: 'right', cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>) },
-            { title: 'Keys', look: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
-            { title: 'Tombstones', look: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },
+            {
+              title: 'Available',
+              className: 'right',
+              cell: ({ hasQuorum }) => (hasQuorum ? 'yes' : <b class="bad">no</b>),
+            },
+            { title: 'Keys', className: 'right', cell: ({ bucket }) => most(bucket, 'keys') },
+            { title: 'Tombstones', className: 'right wide', cell: ({ bucket }) => most(bucket, 'tombstones') },
           ]}
         />
       )}
@@ -69,13 +77,13 @@ function Nodes({ nodes }: { readonly nodes: readonly string[] }): JSX.Element {
 }
 
 interface KeysProps {
-  readonly keys: KeysAnswer | null;
+  readonly keys: KeysResponse | null;
   readonly problem: string | null;
   readonly bucket: string;
 }
 
 function Keys({ keys, problem, bucket }: KeysProps): JSX.Element {
-  const { chosen } = useSeen();
+  const { chosen } = useDashboard();
   const shown = keys?.bucket === bucket ? keys : null;
   const why = problem ?? shown?.problem ?? null;
   return (
@@ -83,7 +91,7 @@ function Keys({ keys, problem, bucket }: KeysProps): JSX.Element {
       title="Keys"
       note={shown === null ? '' : `${count(shown.total)} in ${bucket}`}
       wide={5}
-      tools={<Find view="store" what="Filter by key" />}
+      tools={<Filter view="store" what="Filter by key" />}
     >
       {why !== null && <p class="bad">{why}</p>}
       {shown?.total === 0 && why === null && (
@@ -110,13 +118,13 @@ function Keys({ keys, problem, bucket }: KeysProps): JSX.Element {
           </li>
         ))}
       </ul>
-      {shown !== null && <Cut total={shown.total} shown={shown.shown.length} />}
+      {shown !== null && <TruncationNote total={shown.total} shown={shown.shown.length} />}
     </Card>
   );
 }
 
 function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string | undefined }): JSX.Element {
-  const polled = usePolled<KeyAnswer>(id === undefined ? null : `key?${new URLSearchParams({ bucket, id })}`, KEY_MS);
+  const polled = usePolled<KeyResponse>(id === undefined ? null : `key?${new URLSearchParams({ bucket, id })}`, KEY_MS);
   const key = polled.value;
   if (id === undefined || key === null || key.id !== id)
     return (
@@ -141,7 +149,7 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
         {key.members.map(({ node, state }) => (
           <li key={node}>
             <NodeLink node={node} />
-            <span class={HELD[state][0]}>{HELD[state][1]}</span>
+            <span class={REPLICA_STATES[state][0]}>{REPLICA_STATES[state][1]}</span>
           </li>
         ))}
       </ul>
@@ -150,14 +158,15 @@ function OneKey({ bucket, id }: { readonly bucket: string; readonly id: string |
   );
 }
 
-const HELD: Readonly<Record<KeyAnswer['members'][number]['state'], readonly [look: string, text: string]>> = {
-  committed: ['', 'committed'],
-  accepted: ['', 'accepted'],
-  nil: ['soft', 'no value'],
-  unknown: ['bad', 'no response'],
-};
+const REPLICA_STATES: Readonly<Record<KeyResponse['members'][number]['state'], readonly [look: string, text: string]>> =
+  {
+    committed: ['', 'committed'],
+    accepted: ['', 'accepted'],
+    nil: ['soft', 'no value'],
+    unknown: ['bad', 'no response'],
+  };
 
-function Lifetimes({ until }: { readonly until: KeyAnswer['until'] }): JSX.Element {
+function Lifetimes({ until }: { readonly until: KeyResponse['until'] }): JSX.Element {
   if (until.length === 0) return <p>Until the key is deleted</p>;
   return (
     <ul class="held">

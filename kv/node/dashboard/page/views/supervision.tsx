@@ -1,27 +1,27 @@
 /** The supervision view: the supervision trees of each node, and recent crashes. */
 import type { JSX } from 'preact';
-import type { Branch, Happening, ObservedNode, TreesAnswer } from '../../answers.ts';
+import type { Branch, NodeEvent, ObservedNode, TreesResponse } from '../../answers.ts';
 import { count, duration } from '../format.ts';
 import { Card, Empty, NodeLink } from '../parts.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
-import { tellAll } from '../tell.ts';
+import { useDashboard } from '../seen.ts';
+import { mergeEvents } from '../tell.ts';
 
 const TREES_MS = 3000;
 const CRASHES_MAX = 20;
-const ALIKE_MAX = 3;
+const DYNAMIC_CHILDREN_MAX = 3;
 /** With more nodes than this, most trees start collapsed. */
 const OPEN_MAX = 3;
 /** Matches quorate's own supervisors, which are hidden by default. */
-const OF_STORE = /^(?:Cluster|Bucket|Paxtor|Quorate|\$)/;
+const SYSTEM_NAME = /^(?:Cluster|Bucket|Paxtor|Quorate|\$)/;
 
 export function SupervisionView(): JSX.Element {
-  const { cluster, chosen, short } = useSeen();
-  const { value, problem } = usePolled<TreesAnswer>('trees', TREES_MS);
+  const { cluster, chosen, short } = useDashboard();
+  const { value, problem } = usePolled<TreesResponse>('trees', TREES_MS);
   const nodes = value?.nodes.filter(({ node }) => chosen['node'] === undefined || node === chosen['node']) ?? [];
   const isAll = chosen['all'] !== undefined;
-  const hasEnds = (node: string): boolean => happenedOn(cluster.nodes, node).some(({ kind }) => kind === 'child');
+  const hasExits = (node: string): boolean => eventsOn(cluster.nodes, node).some(({ kind }) => kind === 'child');
   const { all: _all, ...others } = chosen;
   return (
     <>
@@ -50,8 +50,8 @@ export function SupervisionView(): JSX.Element {
             node={node}
             trees={trees}
             isAll={isAll}
-            isOpen={nodes.length <= OPEN_MAX || node === cluster.seenFrom || hasEnds(node)}
-            events={happenedOn(cluster.nodes, node)}
+            isOpen={nodes.length <= OPEN_MAX || node === cluster.seenFrom || hasExits(node)}
+            events={eventsOn(cluster.nodes, node)}
           />
         ))}
       </Card>
@@ -60,7 +60,7 @@ export function SupervisionView(): JSX.Element {
   );
 }
 
-const happenedOn = (nodes: readonly ObservedNode[], name: string): readonly Happening[] =>
+const eventsOn = (nodes: readonly ObservedNode[], name: string): readonly NodeEvent[] =>
   nodes.find(({ node }) => node === name)?.report?.events ?? [];
 
 interface NodeTreesProps {
@@ -68,11 +68,11 @@ interface NodeTreesProps {
   readonly trees: readonly Branch[] | null;
   readonly isAll: boolean;
   readonly isOpen: boolean;
-  readonly events: readonly Happening[];
+  readonly events: readonly NodeEvent[];
 }
 
 function NodeTrees({ node, trees, isAll, isOpen, events }: NodeTreesProps): JSX.Element {
-  const shown = (trees ?? []).filter((tree) => isAll || !isOfStore(tree));
+  const shown = (trees ?? []).filter((tree) => isAll || !isSystemTree(tree));
   return (
     <details class="trees" open={isOpen}>
       <summary>
@@ -82,16 +82,16 @@ function NodeTrees({ node, trees, isAll, isOpen, events }: NodeTreesProps): JSX.
       {trees !== null && shown.length === 0 && <p class="soft">The application has no supervisors on this node.</p>}
       {shown.map((tree) => (
         <ul class="tree" key={tree.id}>
-          <Twig branch={tree} events={events} supervisor={null} node={node} />
+          <TreeRow branch={tree} events={events} supervisor={null} node={node} />
         </ul>
       ))}
     </details>
   );
 }
 
-function isOfStore({ name, runs, children }: Branch): boolean {
+function isSystemTree({ name, runs, children }: Branch): boolean {
   const names = [name, runs, ...children.flatMap((child) => [child.name, child.runs])];
-  return names.some((one) => one !== null && (OF_STORE.test(one) || one.endsWith('.Acceptor')));
+  return names.some((one) => one !== null && (SYSTEM_NAME.test(one) || one.endsWith('.Acceptor')));
 }
 
 /**
@@ -99,23 +99,23 @@ function isOfStore({ name, runs, children }: Branch): boolean {
  */
 function shownOf(children: readonly Branch[]): readonly Branch[] {
   if (children.some(({ child }) => child !== null)) return children;
-  return [...children].sort((a, b) => b.mailbox - a.mailbox).slice(0, ALIKE_MAX);
+  return [...children].sort((a, b) => b.mailbox - a.mailbox).slice(0, DYNAMIC_CHILDREN_MAX);
 }
 
 const childrenText = (total: number): string => (total === 1 ? '1 child' : `${count(total)} children`);
 
-interface TwigProps {
+interface TreeRowProps {
   readonly branch: Branch;
-  readonly events: readonly Happening[];
+  readonly events: readonly NodeEvent[];
   readonly supervisor: string | null;
   readonly node: string;
 }
 
-function Twig({ branch, events, supervisor, node }: TwigProps): JSX.Element {
-  const { cluster } = useSeen();
+function TreeRow({ branch, events, supervisor, node }: TreeRowProps): JSX.Element {
+  const { cluster } = useDashboard();
   const { id, pid, child, name, runs, kind, state, mailbox, children, more } = branch;
-  const ends = events.filter((one) => one.kind === 'child' && one.supervisor === supervisor && one.child === child);
-  const last = supervisor === null ? undefined : ends.at(-1);
+  const exits = events.filter((one) => one.kind === 'child' && one.supervisor === supervisor && one.child === child);
+  const last = supervisor === null ? undefined : exits.at(-1);
   const label = child ?? name ?? runs;
   const shown = shownOf(children);
   const left = children.length - shown.length + more;
@@ -130,14 +130,14 @@ function Twig({ branch, events, supervisor, node }: TwigProps): JSX.Element {
         {last !== undefined && (
           <span class="bad" title={last.text}>
             {' '}
-            exited {ends.length === 1 ? 'once' : `${ends.length} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
+            exited {exits.length === 1 ? 'once' : `${exits.length} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
           </span>
         )}
       </span>
       {(children.length > 0 || more > 0) && (
         <ul>
           {shown.map((one, i) => (
-            <Twig key={one.id ?? `${one.child} ${i}`} branch={one} events={events} supervisor={pid} node={node} />
+            <TreeRow key={one.id ?? `${one.child} ${i}`} branch={one} events={events} supervisor={pid} node={node} />
           ))}
           {left > 0 && (
             <li>
@@ -151,8 +151,8 @@ function Twig({ branch, events, supervisor, node }: TwigProps): JSX.Element {
 }
 
 function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Element {
-  const { cluster } = useSeen();
-  const crashes = tellAll(nodes, CRASHES_MAX, 'crash');
+  const { cluster } = useDashboard();
+  const crashes = mergeEvents(nodes, CRASHES_MAX, 'crash');
   return (
     <Card title="Recent crashes" note={crashes.length === 0 ? '' : `${crashes.length}`} wide={5}>
       {crashes.length === 0 && <Empty>No recent crashes.</Empty>}

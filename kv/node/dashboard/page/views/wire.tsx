@@ -1,17 +1,17 @@
 /** The metrics view: charts of the last minutes, and tables of threads and connections. */
 import type { JSX } from 'preact';
-import type { ObservedNode, PeerFigures, ThreadFigures } from '../../answers.ts';
+import type { ObservedNode, PeerReport, ThreadReport } from '../../answers.ts';
 import { Chart, type Line } from '../chart.tsx';
 import { bytes, count, millis } from '../format.ts';
-import type { Moment } from '../history.ts';
+import type { Sample } from '../history.ts';
 import { Card, Empty, NodeLink, Table } from '../parts.tsx';
 import { linkTo } from '../route.ts';
-import { useSeen } from '../seen.ts';
+import { useDashboard } from '../seen.ts';
 
 const ROWS_MAX = 24;
 
-export function WireView(): JSX.Element {
-  const { cluster, chosen, moments, short } = useSeen();
+export function MetricsView(): JSX.Element {
+  const { cluster, chosen, samples, short } = useDashboard();
   const node = chosen['node'];
   const nodes = cluster.nodes.filter((one) => node === undefined || one.node === node);
   const threads = nodes.flatMap(({ node: name, report }) =>
@@ -25,7 +25,7 @@ export function WireView(): JSX.Element {
           Node <b>{short(node)}</b> <span class="soft">{node}</span> <a href={linkTo('metrics')}>Show all nodes</a>
         </p>
       )}
-      <Charts moments={moments} nodes={nodes} />
+      <Charts samples={samples} nodes={nodes} />
       <Threads rows={threads} />
       <Connections rows={peers} />
     </>
@@ -33,22 +33,22 @@ export function WireView(): JSX.Element {
 }
 
 function Charts({
-  moments,
+  samples,
   nodes,
 }: {
-  readonly moments: readonly Moment[];
+  readonly samples: readonly Sample[];
   readonly nodes: readonly ObservedNode[];
 }): JSX.Element {
-  const { short } = useSeen();
-  const times = moments.map(({ atMs }) => atMs / 1000);
-  const line = (label: string, of: (one: Moment) => number | null): Line => ({ label, values: moments.map(of) });
+  const { short } = useDashboard();
+  const times = samples.map(({ atMs }) => atMs / 1000);
+  const line = (label: string, of: (one: Sample) => number | null): Line => ({ label, values: samples.map(of) });
   const byNode = (of: 'busy' | 'delayMs' | 'heapBytes'): Line[] =>
     nodes.map(({ node }) => line(short(node), (one) => one[of][node] ?? null));
   const shared = { times };
   return (
     <Card title="Metrics" note="since this page was opened, up to 15 minutes">
-      {moments.length < 2 && <Empty>Collecting data. The charts appear in a few seconds.</Empty>}
-      {moments.length >= 2 && (
+      {samples.length < 2 && <Empty>Collecting data. The charts appear in a few seconds.</Empty>}
+      {samples.length >= 2 && (
         <div class="charts">
           <Chart
             {...shared}
@@ -69,7 +69,7 @@ function Charts({
             note="all nodes"
             least={1}
             show={millis}
-            lines={[line('p50', ({ halfMs }) => halfMs), line('p99', ({ slowestMs }) => slowestMs)]}
+            lines={[line('p50', ({ p50Ms: halfMs }) => halfMs), line('p99', ({ p99Ms: slowestMs }) => slowestMs)]}
           />
           <Chart
             {...shared}
@@ -102,7 +102,7 @@ function Charts({
   );
 }
 
-function Threads({ rows }: { readonly rows: readonly (ThreadFigures & { readonly node: string })[] }): JSX.Element {
+function Threads({ rows }: { readonly rows: readonly (ThreadReport & { readonly node: string })[] }): JSX.Element {
   const late = [...rows].sort((a, b) => b.loopDelayMs - a.loopDelayMs).slice(0, ROWS_MAX);
   const isCut = rows.length > ROWS_MAX;
   return (
@@ -112,11 +112,11 @@ function Threads({ rows }: { readonly rows: readonly (ThreadFigures & { readonly
         keyOf={({ node, thread }) => `${node} ${thread}`}
         columns={[
           { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-          { title: 'Thread', look: 'right', cell: ({ thread }) => thread },
-          { title: 'Processes', look: 'right', cell: ({ processes }) => count(processes) },
-          { title: 'Max mailbox', look: 'right wide', cell: ({ mailboxMax }) => count(mailboxMax) },
-          { title: 'Loop delay', look: 'right', cell: ({ loopDelayMs }) => millis(loopDelayMs) },
-          { title: 'Heap', look: 'right', cell: ({ heapUsedBytes }) => bytes(heapUsedBytes) },
+          { title: 'Thread', className: 'right', cell: ({ thread }) => thread },
+          { title: 'Processes', className: 'right', cell: ({ processes }) => count(processes) },
+          { title: 'Max mailbox', className: 'right wide', cell: ({ mailboxMax }) => count(mailboxMax) },
+          { title: 'Loop delay', className: 'right', cell: ({ loopDelayMs }) => millis(loopDelayMs) },
+          { title: 'Heap', className: 'right', cell: ({ heapUsedBytes }) => bytes(heapUsedBytes) },
         ]}
       />
     </Card>
@@ -132,7 +132,7 @@ interface Pair {
 /**
  * Merges the reports of both ends of each connection. The longest send queue comes first, then the longest round trip.
  */
-function pairsOf(rows: readonly (PeerFigures & { readonly from: string })[]): readonly Pair[] {
+function pairsOf(rows: readonly (PeerReport & { readonly from: string })[]): readonly Pair[] {
   const pairs = new Map<string, Pair>();
   for (const { from, node, roundTripMs, queuedBytes } of rows) {
     const ends = from < node ? ([from, node] as const) : ([node, from] as const);
@@ -146,7 +146,7 @@ function pairsOf(rows: readonly (PeerFigures & { readonly from: string })[]): re
   return [...pairs.values()].sort((a, b) => b.queuedBytes - a.queuedBytes || b.roundTripMs - a.roundTripMs);
 }
 
-function Connections({ rows }: { readonly rows: readonly (PeerFigures & { readonly from: string })[] }): JSX.Element {
+function Connections({ rows }: { readonly rows: readonly (PeerReport & { readonly from: string })[] }): JSX.Element {
   const pairs = pairsOf(rows);
   const shown = pairs.slice(0, ROWS_MAX);
   const note = pairs.length > shown.length ? `the slowest ${shown.length} of ${pairs.length}` : `${pairs.length}`;
@@ -162,13 +162,13 @@ function Connections({ rows }: { readonly rows: readonly (PeerFigures & { readon
             { title: 'Peer', cell: ({ ends }) => <NodeLink node={ends[1]} /> },
             {
               title: 'Round-trip time',
-              look: 'right',
+              className: 'right',
               cell: ({ roundTripMs }) =>
                 roundTripMs === Infinity ? <span class="bad">over 1 s</span> : millis(roundTripMs),
             },
             {
               title: 'Send queue',
-              look: 'right',
+              className: 'right',
               cell: ({ queuedBytes }) => (queuedBytes === 0 ? <span class="soft">–</span> : bytes(queuedBytes)),
             },
           ]}
