@@ -67,7 +67,7 @@ export type {
   PutResult,
   Refused,
 } from './bucket/operations/results.ts';
-export type { DashboardOptions, Dashboard } from './node/dashboard/observe.ts';
+export type { DashboardOptions, Dashboard } from './node/dashboard/server.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';

@@ -38,7 +38,7 @@ export {
   unregister,
   whereis,
 } from './node/api.ts';
-export { self } from './node/default.ts';
+export { self } from './node/default-scheduler.ts';
 export { ProcessExit } from './process/exit.ts';
 export { Down, ExitMessage, isDown, isExit, isNodeDown } from './process/message.ts';
 export type {

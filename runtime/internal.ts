@@ -134,7 +134,7 @@ export {
   runningScheduler,
   scheduler,
   withScheduler,
-} from './node/default.ts';
+} from './node/default-scheduler.ts';
 export { assertFreeDescriptors, asSystemLimit } from './node/file-descriptors.ts';
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';

@@ -14,7 +14,7 @@
 export { Agent, type AgentFunction, type AgentPid, type AgentRef } from './server/agent.ts';
 export { Application, type ApplicationEnd, type ApplicationOptions } from './application/application.ts';
 export type { ApplicationSpec } from './application/application.ts';
-export type { BehaviorClass, CallOptions } from './server/behaviour.ts';
+export type { BehaviorClass, CallOptions } from './server/behavior.ts';
 export type { CallerOptions } from './start/caller.ts';
 export type {
   AutoShutdown,

@@ -7,7 +7,7 @@ import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { realEnv } from '../../runtime/internal.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
-import { createDirectory } from '../load/folder.ts';
+import { createDirectory } from '../load/directory.ts';
 
 const STAGE = fileURLToPath(new URL('../../test/tooling/stage.js', import.meta.url));
 const STARTS = 15;

@@ -17,7 +17,7 @@ import { startCopies } from '../load/copies.ts';
 import type { Request } from '../load/drive.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
-import { createDirectory } from '../load/folder.ts';
+import { createDirectory } from '../load/directory.ts';
 import { driveLevels, LEVEL_FIGURES, levelRatios } from '../load/levels.ts';
 import { missingPostgres } from '../load/postgres.ts';
 import { DURABLE, missingRedis } from '../load/redis.ts';

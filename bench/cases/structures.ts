@@ -3,7 +3,7 @@
  * in `n` if an operation takes constant time.
  */
 import { decodeTerm, encodeTerm } from '../../runtime/codec/terms.ts';
-import { FragmentQueue } from '../../runtime/dist/part-queue.ts';
+import { FragmentQueue } from '../../runtime/dist/fragment-queue.ts';
 import { atom, isDown, register, unregister, type Pid, type Self } from '../../runtime/index.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { CountingServer } from '../load/counting-server.ts';

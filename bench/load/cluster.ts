@@ -8,7 +8,7 @@ import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { registerCounters } from './counters.ts';
 import { CountingServer } from './counting-server.ts';
-import { createDirectory } from './folder.ts';
+import { createDirectory } from './directory.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
 import { slowTransport } from './slow-transport.ts';

@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
-import { createDirectory } from './folder.ts';
+import { createDirectory } from './directory.ts';
 import { freePort } from './redis.ts';
 
 const READY_TIMEOUT_MS = 20_000;

@@ -10,7 +10,7 @@ import { memberName, startCluster, type ClusterShape } from './cluster.ts';
 import { startCopies } from './copies.ts';
 import { startEtcd } from './etcd.ts';
 import { startFloor } from './floor.ts';
-import { createDirectory } from './folder.ts';
+import { createDirectory } from './directory.ts';
 import { HOLDER, type HoldRequest } from './lock-holder.ts';
 import { CALLERS } from './levels.ts';
 import { startPool } from './postgres.ts';

@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { Pool } from 'pg';
-import { createDirectory } from './folder.ts';
+import { createDirectory } from './directory.ts';
 import { CALLERS } from './levels.ts';
 import { findPrograms, prepareDirectory } from './postgres-programs.ts';
 import { freePort } from './redis.ts';

@@ -3,7 +3,7 @@ import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { Redis as RedisClient } from 'ioredis';
-import { createDirectory } from './folder.ts';
+import { createDirectory } from './directory.ts';
 
 const READY_TIMEOUT_MS = 10_000;
 

@@ -1,8 +1,8 @@
 /** The `Registers` interface on a Paxos bucket. It must be used on the thread that runs the bucket. */
 import { Exit, type Self } from '../../runtime/index.ts';
 import { innerOf, placeholderPid, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
-import { streamCells } from '../bucket/collect-keys.ts';
-import { isLearnedTerm, readLearned, ackTerm } from '../bucket/learner/feed-terms.ts';
+import { streamCells } from '../bucket/list-keys.ts';
+import { isLearnedTerm, readLearned, ackTerm } from '../bucket/learner/feed-messages.ts';
 import { noQuorum } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../bucket/operations/kv-options.ts';

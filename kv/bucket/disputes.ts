@@ -4,7 +4,7 @@ import { KeyMap } from '../key-map.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Ballot, Cell, Key } from '../paxos/messages.ts';
 import { runOnProposerThread } from './client.ts';
-import { withoutValue } from './listing.ts';
+import { withoutValue } from './listing-pages.ts';
 import type { Settled } from './requests.ts';
 
 const READ_TIMEOUT_MS = 10_000;

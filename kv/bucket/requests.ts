@@ -15,7 +15,7 @@ import { sameBallot } from '../paxos/ballot.ts';
 import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';
-import { fenceChange, withFencing } from '../paxos/guard.ts';
+import { fenceChange, withFencing } from '../paxos/fencing.ts';
 import type { FencingRecord, Lifetime } from '../paxos/messages.ts';
 import { sized } from './admission.ts';
 import {

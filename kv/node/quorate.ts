@@ -31,8 +31,8 @@ import { holdErrors } from '../../supervisors/application/shutdown.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
 import { LOCK_BUCKET } from '../coordination/service/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { DashboardService } from './dashboard/observatory.ts';
-import type { DashboardOptions, Dashboard } from './dashboard/observe.ts';
+import { DashboardService } from './dashboard/service.ts';
+import type { DashboardOptions, Dashboard } from './dashboard/server.ts';
 import { ANCHOR, runAnchor } from '../bucket/operations/lifetime.ts';
 import type { WaitOptions } from '../bucket/operations/kv-options.ts';
 import { asListener } from '../common/processes.ts';
@@ -59,9 +59,9 @@ import {
 import { whenReady, type Ready } from './ready.ts';
 import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
 import { exitOnSignals, unregister, unregisterAfter, onExit, stopOnExit } from './signals.ts';
-import { startOnce } from './started.ts';
+import { startOnce } from './start-once.ts';
 import { Stopping } from './stopping.ts';
-import { StoreManager } from './store-keeper.ts';
+import { StoreManager } from './store-manager.ts';
 
 const PORT_ATTEMPTS = 3;
 

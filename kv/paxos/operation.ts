@@ -6,7 +6,7 @@
  */
 import { ZERO } from './ballot.ts';
 import { eraseChange, putChange, readChange } from './change.ts';
-import { withFencing } from './guard.ts';
+import { withFencing } from './fencing.ts';
 import type { Change } from './change.ts';
 import type { Offer, OperationKind, Outcome } from './decide.ts';
 import type { Ballot, Cell, Config, FencingRecord, Holding, Key, Lifetime, Promised } from './messages.ts';

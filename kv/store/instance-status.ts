@@ -1,6 +1,6 @@
 /** `PaxosKV.instanceStatus`: shows the state of a key's Paxos instance on each member, for teaching and debugging. */
 import { runningScheduler } from '../../runtime/internal.ts';
-import { collectInstance } from '../bucket/collect-keys.ts';
+import { collectInstance } from '../bucket/list-keys.ts';
 import { encodeKey } from '../key.ts';
 import { readStatusOptions, type StatusOptions } from '../bucket/operations/kv-options.ts';
 import { asFailed, type Failed, type Refused } from '../bucket/operations/results.ts';

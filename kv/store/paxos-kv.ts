@@ -1,7 +1,7 @@
 /** `PaxosKV`: write-once keys with tagged results, and key listings. */
 import { currentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { isAtom, type Atom, type Pid } from '../../runtime/index.ts';
-import { streamKeys, type ListingCaller } from '../bucket/collect-keys.ts';
+import { streamKeys, type ListingCaller } from '../bucket/list-keys.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { instanceStatus } from './instance-status.ts';

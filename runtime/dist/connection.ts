@@ -11,7 +11,7 @@ import { isQuorateNode, silenceOf } from './handshake-messages.ts';
 import { Inbox } from './inbox.ts';
 import type { NodeSocket, SocketUser } from './node-socket.ts';
 import { OlderOutbox, Outbox, type OutboxOptions } from './outbox.ts';
-import { checkPeer, createPeerLiveness, type PeerLiveness, type PeerVerdict } from './peer.ts';
+import { checkPeer, createPeerLiveness, type PeerLiveness, type PeerVerdict } from './liveness.ts';
 
 const FRAGMENTS = flagBit('FRAGMENTS');
 

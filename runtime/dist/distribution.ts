@@ -42,7 +42,7 @@ import {
   type NodeSetEvent,
 } from './node-set.ts';
 import { NodeSocket, type SocketOwner } from './node-socket.ts';
-import { checkIntervalMs } from './peer.ts';
+import { checkIntervalMs } from './liveness.ts';
 import { Route } from './route.ts';
 
 const PUBLISHED = flagBit('PUBLISHED');

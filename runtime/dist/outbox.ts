@@ -26,7 +26,7 @@ import type { Env } from '../env.ts';
 import { isPid } from '../term/pid.ts';
 import type { Signal } from '../term/signal.ts';
 import type { Connection } from '../transport/transport.ts';
-import { FragmentQueue, type EncodedSignal, type FragmentSink } from './part-queue.ts';
+import { FragmentQueue, type EncodedSignal, type FragmentSink } from './fragment-queue.ts';
 
 const FLUSH_BYTES = 65_536;
 const BUFFER_BYTES = 131_072;

@@ -25,7 +25,7 @@ import type { Atom } from '../term/atom.ts';
 import { normalizeReason } from '../term/exit-reason.ts';
 import { placeholderPid, type Pid } from '../term/pid.ts';
 import type { Ref } from '../term/ref.ts';
-import { scheduler, self, withScheduler } from './default.ts';
+import { scheduler, self, withScheduler } from './default-scheduler.ts';
 import { offloadFrom, type OffloadOptions } from './offloading.ts';
 
 /**

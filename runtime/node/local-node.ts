@@ -35,7 +35,7 @@ import type { NodeControl, ThreadStats } from '../thread/control.ts';
 import { NodeThread } from '../thread/node-thread.ts';
 import type { OpenWorkers } from '../thread/pool.ts';
 import { publishReport } from '../thread/reports.ts';
-import { offerDefaultScheduler, releaseDefaultScheduler } from './default.ts';
+import { offerDefaultScheduler, releaseDefaultScheduler } from './default-scheduler.ts';
 import { asSystemLimit } from './file-descriptors.ts';
 import { createModuleLoader, defaultResolveFrom } from './load-module.ts';
 import { logReports } from './logger.ts';

@@ -26,7 +26,7 @@ import { NodeThread } from '../thread/node-thread.ts';
 import { forwardReports } from '../thread/reports.ts';
 import { startHeartbeat } from '../thread/watchdog.ts';
 import { tcpTransport } from '../transport/tcp.ts';
-import { setDefaultScheduler } from './default.ts';
+import { setDefaultScheduler } from './default-scheduler.ts';
 import { createModuleLoader, loadUrl } from './load-module.ts';
 import { runOffloaded, type OffloadTask } from './offloading.ts';
 import { createDirectory } from './open-directory.ts';

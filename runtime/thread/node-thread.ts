@@ -28,7 +28,7 @@ import { isPid, pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { isTuple, tuple } from '../term/tuple.ts';
-import { RemoteRelationTracker, isRelationControl } from './far-relations.ts';
+import { RemoteRelationTracker, isRelationControl } from './remote-relation-tracker.ts';
 import { ForwardAccounts, ForwardWindow } from './flow.ts';
 import { Mesh } from './mesh.ts';
 import { failedAnswer, readOffloadAnswer, type OffloadAnswer } from './offload-answer.ts';

@@ -17,7 +17,7 @@ import type { ChildOptions, ChildSpec } from '../start/child-spec.ts';
 import { PgServer } from './pg-server.ts';
 import type { StartOptions } from '../start/start.ts';
 import { stopServer } from '../server/system.ts';
-import { markOf, recordMark } from '../server/answer.ts';
+import { markOf, recordMark } from '../server/pending-reply.ts';
 import { OK } from '../atoms.ts';
 
 /** The options of the `Pg` functions. */

@@ -16,7 +16,7 @@ import { OK } from '../atoms.ts';
 import { callServer, castServer, placeOfTarget, resolveServer } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, withCaller } from '../start/caller.ts';
 import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
-import type { CallOptions } from './behaviour.ts';
+import type { CallOptions } from './behavior.ts';
 import { GenServer } from './gen-server.ts';
 import { Next, type Call, type CallResult, type CastResult, type From, type InitResult } from './gen-server-types.ts';
 import type { MaybePromise, ServerRef } from './gen-server-types.ts';

@@ -48,7 +48,7 @@ import {
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
 import { CallError, renderOtpError, type CallErrorCode } from '../errors.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
-import { recordMark } from './answer.ts';
+import { recordMark } from './pending-reply.ts';
 import {
   holdLane,
   isRegistryName,

@@ -8,7 +8,7 @@
  */
 import { withTurnBudget, nameAtom, ProcessError, type OptionNames } from '../../runtime/internal.ts';
 import { isPid, type Atom, type Pid, type Self } from '../../runtime/index.ts';
-import { Behavior, type BehaviorClass, type CallOptions, type InstanceOf } from './behaviour.ts';
+import { Behavior, type BehaviorClass, type CallOptions, type InstanceOf } from './behavior.ts';
 import { callServer, resolveServer } from './call.ts';
 import {
   CALL_OPTIONS,

@@ -16,7 +16,7 @@ import {
 import { Exit, isDown, type Atom, type Pid, type Ref, type Self, type Tuple } from '../../runtime/index.ts';
 import { GEN_CALL, GEN_CAST } from '../atoms.ts';
 import { holdLane, type GlobalName, type ViaName } from '../start/names.ts';
-import { abandon, receiveAnswer } from './answer.ts';
+import { abandon, receiveAnswer } from './pending-reply.ts';
 import { replyTo, resolveServer, sendRequestTo, serverTerm } from './call.ts';
 import type { From, ServerRef } from './gen-server-types.ts';
 

@@ -11,7 +11,7 @@ import {
   type BehaviorClass,
   type CallOptions,
   type InstanceOf,
-} from '../server/behaviour.ts';
+} from '../server/behavior.ts';
 import { createCallError, requestReply, serverTerm, timeoutTerm } from '../server/call.ts';
 import { CALL_OPTIONS, inProcess } from '../start/caller.ts';
 import type {

@@ -32,7 +32,7 @@ import {
   markOfAll,
   monitorForAnswer,
   receiveAnswer,
-} from '../server/answer.ts';
+} from '../server/pending-reply.ts';
 import { createExitError, timeoutTerm } from '../server/call.ts';
 import type { MaybePromise } from '../server/gen-server-types.ts';
 import { killUnlessDown } from '../start/await-exit.ts';

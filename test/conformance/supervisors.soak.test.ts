@@ -1,7 +1,7 @@
 /** Runs every supervisor and gen_server scenario in every placement to which it applies. */
 import { test } from 'node:test';
 import { assertConforms, loadSupervisorsKit } from './kit.ts';
-import { PLACEMENTS } from './supervisors/place.ts';
+import { PLACEMENTS } from './supervisors/placements.ts';
 import { appliesTo } from './supervisors/runner.ts';
 
 const kit = loadSupervisorsKit();

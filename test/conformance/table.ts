@@ -2,7 +2,7 @@
 import { hasErl } from '../kit/erl.ts';
 import { compareTraces, filesFor, groupOf, loadSignalsKit, loadSupervisorsKit, runInProgram, type Kit } from './kit.ts';
 import { PLACEMENTS } from './signals/placements.ts';
-import { PLACEMENTS as SUPERVISOR_PLACEMENTS } from './supervisors/place.ts';
+import { PLACEMENTS as SUPERVISOR_PLACEMENTS } from './supervisors/placements.ts';
 import { appliesTo } from './supervisors/runner.ts';
 
 interface Cell {

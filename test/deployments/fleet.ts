@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { NamespaceNetwork, skipWithoutNamespaces } from '../faults/namespaces.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
-import { skipWithoutMounts } from '../kit/machine.ts';
+import { skipWithoutMounts } from '../kit/privileged.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { Journal, PROGRAM } from './journal.ts';
 

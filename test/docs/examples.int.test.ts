@@ -13,7 +13,7 @@ import { hasElixir } from '../kit/elixir.ts';
 import { exampleProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
-import { Machine, type RunningCommand } from '../kv/tools/cli/command.ts';
+import { Machine, type RunningCommand } from '../kv/tools/cli/machine.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 
 const start = (machine: Machine, name: string): RunningCommand => machine.start([], exampleProgram(name));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Machine } from '../kv/tools/cli/command.ts';
+import { Machine } from '../kv/tools/cli/machine.ts';
 import { repositoryRoot } from '../tooling/repository.ts';
 import { findBlocks, expectedLines } from './blocks.ts';
 

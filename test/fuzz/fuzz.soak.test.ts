@@ -10,7 +10,7 @@ import { StoreServer } from '../../kv/common/store-server.ts';
 import { readEntry } from '../../kv/storage/entry-fields.ts';
 import { FieldReader, readBallot, readCount } from '../../kv/storage/fields.ts';
 import { times } from '../kit/soak.ts';
-import { createPages } from './answers.ts';
+import { createPages } from './reply-targets.ts';
 import { makeCorpus } from './corpus.ts';
 import { fuzz, type FuzzReport } from './fuzz.ts';
 import { startLiveStore } from './live-store.ts';

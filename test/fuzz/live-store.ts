@@ -3,7 +3,7 @@
  * process may crash, and a periodic check verifies that the store still works.
  */
 import assert from 'node:assert/strict';
-import { learnedTerm } from '../../kv/bucket/learner/feed-terms.ts';
+import { learnedTerm } from '../../kv/bucket/learner/feed-messages.ts';
 import { localBucket } from '../../kv/bucket/context.ts';
 import { pushReply, pushRequest, replyTerm, requestTerm, recipientIdOf } from '../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../kv/index.ts';
@@ -22,7 +22,7 @@ import { isAtom, nameAtom } from '../../runtime/term/atom.ts';
 import { isPid, Pid } from '../../runtime/term/pid.ts';
 import { DEPTH_MAX } from '../../runtime/term/sendable.ts';
 import { isTuple, tuple } from '../../runtime/term/tuple.ts';
-import { InProcessCluster } from '../kv/kit/cluster-inside.ts';
+import { InProcessCluster } from '../kv/kit/in-process-cluster.ts';
 import { PEER } from './corpus.ts';
 import { membershipTerms } from './membership-terms.ts';
 import { mutate } from './mutate.ts';

@@ -35,7 +35,7 @@ import { nameAtom } from '../../runtime/term/atom.ts';
 import { copyTerm } from '../../runtime/term/copy.ts';
 import { createTestScheduler } from '../kit/scheduler.ts';
 import type { Random } from '../../kv/tools/testing/random.ts';
-import { createFeeds, createLists, createPages } from './answers.ts';
+import { createFeeds, createLists, createPages } from './reply-targets.ts';
 import { PEER, type Corpus } from './corpus.ts';
 import { mutate } from './mutate.ts';
 

@@ -12,10 +12,10 @@ import { freePort } from '../kit/ports.ts';
 import { hasErlang, startErlang } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { PlacedCounter } from '../supervisors/placed-counter.ts';
-import { AnyTree } from './trust-parts.ts';
+import { AnyTree } from './trust-worker.ts';
 
 const cookie = 'trust';
-const PARTS = new URL('./trust-parts.js', import.meta.url).href;
+const PARTS = new URL('./trust-worker.js', import.meta.url).href;
 
 /** Returns the URL of a module that creates `file` when it is loaded. The URL is short enough for an atom. */
 const trap = (directory: string, file: string): string =>

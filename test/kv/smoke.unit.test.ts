@@ -1,7 +1,7 @@
 /** A smoke test that runs a cluster as three OS processes, with real sockets and real files, as part of `npm test`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertResult } from '../kit/answers.ts';
+import { assertResult } from '../kit/results.ts';
 import { until } from '../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from './kit/cluster-program.ts';
 

@@ -27,7 +27,7 @@ describe('a simulated cluster', () => {
 
   it('has different events for the same seed if the library calls Math.random', async () => {
     const replacement = {
-      module: 'kv/bucket/acceptor/upkeep',
+      module: 'kv/bucket/acceptor/maintenance',
       from: 'eraseDelayMs(config, place, key, this.#shared.env.random())',
       to: 'eraseDelayMs(config, place, key, Math.random())',
     };

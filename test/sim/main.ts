@@ -15,7 +15,7 @@ import { describeList } from './cli/output.ts';
 import { readOptions, USAGE, UsageError } from './cli/options.ts';
 import { record, replay } from './cli/recording.ts';
 import { soak } from './cli/soak.ts';
-import { runScenarios } from './cli/void.ts';
+import { runScenarios } from './cli/run-seeds.ts';
 import type { Control } from './controls/control.ts';
 import type { SimOptions } from './cli/options.ts';
 

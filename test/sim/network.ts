@@ -8,7 +8,7 @@
 import { streamOf } from '../../kv/tools/testing/random.ts';
 import type { Parameters } from './parameters.ts';
 import type { Random } from '../../kv/tools/testing/random.ts';
-import type { EventQueue } from '../../kv/tools/testing/agenda.ts';
+import type { EventQueue } from '../../kv/tools/testing/event-queue.ts';
 
 export class Network {
   readonly #seed: number;

@@ -5,7 +5,7 @@ import { CONTROLS } from './controls/index.ts';
 import { loadCores } from './cores.ts';
 import { isLinearizable } from './linearizable.ts';
 import { CORE_SCENARIOS } from './core-scenarios.ts';
-import { readRegressionSeeds } from './cli/known.ts';
+import { readRegressionSeeds } from './cli/regression-seeds.ts';
 import { scriptFor } from './directed/index.ts';
 import { findScenarios } from './scenarios.ts';
 import { firstViolation } from './whole-nodes.ts';

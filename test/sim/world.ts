@@ -21,7 +21,7 @@ import { SimulatedNode } from './node.ts';
 import { Owners } from './owners.ts';
 import { describeParameters, type Parameters } from './parameters.ts';
 import { streamOf } from '../../kv/tools/testing/random.ts';
-import { EventQueue } from '../../kv/tools/testing/agenda.ts';
+import { EventQueue } from '../../kv/tools/testing/event-queue.ts';
 import { Workload } from './workload.ts';
 import type { Pid } from '../../runtime/term/pid.ts';
 import type { Outcome } from '../../kv/paxos/decide.ts';

@@ -1,7 +1,7 @@
 /** Helpers for the tests in this directory: a single-threaded scheduler and a log that tests can wait on. */
 import { after } from 'node:test';
 import { realEnv } from '../../runtime/env.ts';
-import { releaseDefaultScheduler, setDefaultScheduler } from '../../runtime/node/default.ts';
+import { releaseDefaultScheduler, setDefaultScheduler } from '../../runtime/node/default-scheduler.ts';
 import { createScheduler } from '../../runtime/process/process.ts';
 import type { Self } from '../../runtime/process/self.ts';
 import { nameAtom } from '../../runtime/term/atom.ts';

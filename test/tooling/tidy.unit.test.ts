@@ -1,7 +1,7 @@
 /** Applies the rules of tidy.ts to the repository, and has negative controls for the rules. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findCycles } from './circles.ts';
+import { findCycles } from './cycles.ts';
 import { readRepositoryTexts } from './repository.ts';
 import { findProblems, isLayer } from './tidy.ts';
 

@@ -20,7 +20,7 @@ import { replyTerm, recipientIdOf, type RequestBatch } from '../wire.ts';
 import { catchUp } from './catch-up.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { Replies } from './replies.ts';
-import { Maintenance } from './upkeep.ts';
+import { Maintenance } from './maintenance.ts';
 
 const EFFECTS_BEFORE_RESET = 64;
 

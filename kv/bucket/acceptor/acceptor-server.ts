@@ -21,9 +21,9 @@ import { isCount, optional, orNull, union, type Shape } from '../../common/shape
 import { StoreServer } from '../../common/store-server.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import { storageAt } from '../../storage/replica.ts';
-import { ViewSubscription } from '../attach.ts';
+import { ViewSubscription } from '../view-subscription.ts';
 import { registerComponent, type BucketContext } from '../context.ts';
-import { gatherKeysPage, Lister, writeKeysPage } from '../listing.ts';
+import { gatherKeysPage, Lister, writeKeysPage } from '../listing-pages.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
 import { readRequestTerm, replyTerm, recipientIdOf, type RequestBatch } from '../wire.ts';
 import { AcceptorEngine, inactiveReply } from './acceptor-engine.ts';

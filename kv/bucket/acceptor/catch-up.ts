@@ -14,7 +14,7 @@ import { acceptorName } from '../../common/bucket-names.ts';
 import { logStoreError } from '../../common/cast.ts';
 import { SHARDS } from '../../storage/keys/shards.ts';
 import type { StoredAcceptor } from '../../storage/table.ts';
-import { ENTRIES_PER_TURN, readKeysPage } from '../listing.ts';
+import { ENTRIES_PER_TURN, readKeysPage } from '../listing-pages.ts';
 
 const REPLY_TIMEOUT_MS = 5000;
 /** The delay before retrying a member that did not answer. That member may be starting too. */

@@ -25,7 +25,7 @@ import { isIncarnationGone, observe } from '../../paxos/lifetimes.ts';
 import type { Ballot, Bind, Key, NodeName } from '../../paxos/messages.ts';
 import type { KeyTable } from '../../storage/keys/key-table.ts';
 import { BoundKeys } from './bound-keys.ts';
-import { MassExpiry, type Eraser } from './mass-ends.ts';
+import { MassExpiry, type Eraser } from './mass-expiry.ts';
 
 /** The parts of an acceptor that `LifetimeWatch` uses. */
 export interface AcceptorAccess {

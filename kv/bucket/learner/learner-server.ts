@@ -16,7 +16,7 @@ import {
 import { isCount, isPid, union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
 import { isExternal } from '../external.ts';
-import { isAckTerm, learnedTerm, sharedLearnedTerm } from './feed-terms.ts';
+import { isAckTerm, learnedTerm, sharedLearnedTerm } from './feed-messages.ts';
 import { Feed, Learner, type FeedEntry } from './learner.ts';
 import { isSelector, type Selector } from '../../common/selector.ts';
 import { registerComponent, type BucketContext } from '../context.ts';

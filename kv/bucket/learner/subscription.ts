@@ -3,7 +3,7 @@ import { isDown, isTuple, type Pid, type Ref, type RemoteName, type Self } from 
 import { innerOf, nameAtom, refuseNextTurn, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { CallError } from '../../../supervisors/index.ts';
 import { isBucketRunning } from '../client.ts';
-import { isLearnedTerm } from './feed-terms.ts';
+import { isLearnedTerm } from './feed-messages.ts';
 import { LearnerServer, type LearnerStatus } from './learner-server.ts';
 import { ProposerServer, queryReadiness } from '../proposer/proposer-server.ts';
 import type { Selector } from '../../common/selector.ts';

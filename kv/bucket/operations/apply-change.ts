@@ -7,7 +7,7 @@ import { StoreError, writeOnce } from '../../errors.ts';
 import { fenced } from './holding.ts';
 import { decodeValue, encodeValue } from '../../key.ts';
 import { writeChange, type Change } from '../../paxos/change.ts';
-import { withFencing } from '../../paxos/guard.ts';
+import { withFencing } from '../../paxos/fencing.ts';
 import type { Cell, FencingRecord, Lifetime } from '../../paxos/messages.ts';
 
 /**

@@ -37,7 +37,7 @@ import { readReplies, type ReplyBatch } from '../wire.ts';
 import { Batches, PurgeDelay } from './batches.ts';
 import { ChangeQueue, Contenders, isContending, isOutdated, OvertakenPuts, resume } from './contention.ts';
 import { OperationCounts } from './operation-counts.ts';
-import { shortenRefusedAttempts, AttemptTimeout, timeUntilDue } from './patience.ts';
+import { shortenRefusedAttempts, AttemptTimeout, timeUntilDue } from './attempt-timeout.ts';
 
 const TICK_MS = 2;
 /**

@@ -17,7 +17,7 @@ import { isViewCast, type BucketView, type ViewCast } from '../../membership/vie
 import { handleOrDrop } from '../../common/cast.ts';
 import { union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
-import { ViewSubscription } from '../attach.ts';
+import { ViewSubscription } from '../view-subscription.ts';
 import { unregisterLocalBucket, registerLocalBucket, registerComponent, type BucketContext } from '../context.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';
 import { readReplyTerm } from '../wire.ts';

@@ -10,9 +10,9 @@ import { askOrNull, MOVE } from '../../coordination/singletons/messages.ts';
 import { currentScheduler } from '../../common/scheduler.ts';
 import { isString, union, type Shape } from '../../common/shape.ts';
 import { pause } from '../../common/waiting.ts';
-import type { Action, ActionResponse, ProcessResponse } from './answers.ts';
-import { pidOf } from './census.ts';
-import { isTooLong, keyOfId, TOO_LONG_TEXT } from './ids.ts';
+import type { Action, ActionResponse, ProcessResponse } from './api-types.ts';
+import { pidOf } from './processes.ts';
+import { isTooLong, keyOfId, TOO_LONG_TEXT } from './key-ids.ts';
 
 const MOVE_MS = 20_000;
 /** How long the `run` action waits for an early failure, such as an unknown schedule, before it reports success. */

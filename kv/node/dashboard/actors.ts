@@ -11,9 +11,9 @@ import { callService, liveEntries } from '../../coordination/service/client.ts';
 import { lockKey } from '../../coordination/service/queue.ts';
 import { registersAt } from '../../coordination/service/remote-registers.ts';
 import { decodeValue } from '../../key.ts';
-import type { ActorsResponse, ObservedActor } from './answers.ts';
-import { describeName } from './ids.ts';
-import { matcher, listed } from './work.ts';
+import type { ActorsResponse, ObservedActor } from './api-types.ts';
+import { describeName } from './key-ids.ts';
+import { matcher, listed } from './coordination.ts';
 
 const READ_MAX = 1000;
 const SHOWN_MAX = 200;

@@ -1,7 +1,7 @@
 /** The problems that the dashboard shows first: missing members, and the conditions that the node reports. */
 import type { Condition } from '../../membership/log-messages.ts';
 import { listNames } from '../../common/list-names.ts';
-import type { Advice, ObservedCondition, ObservedNode, StoreStatus } from './answers.ts';
+import type { Advice, ObservedCondition, ObservedNode, StoreStatus } from './api-types.ts';
 
 /** These conditions end without an operator. */
 const TRANSIENT: readonly string[] = ['catching_up', 'step_pending'] satisfies Condition['code'][];

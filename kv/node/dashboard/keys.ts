@@ -5,9 +5,9 @@ import { PaxosKV } from '../../store/paxos-kv.ts';
 import { liveCell } from '../../bucket/operations/lifetime.ts';
 import { runRequest } from '../../bucket/operations/run-request.ts';
 import type { Cell } from '../../paxos/messages.ts';
-import type { KeyResponse, KeysResponse } from './answers.ts';
-import { describeName, encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './ids.ts';
-import { matcher } from './work.ts';
+import type { KeyResponse, KeysResponse } from './api-types.ts';
+import { describeName, encodedOfId, isTooLong, keyId, keyOfId, TOO_LONG_TEXT } from './key-ids.ts';
+import { matcher } from './coordination.ts';
 
 const SHOWN_MAX = 200;
 const VALUE_MAX = 20_000;

@@ -9,10 +9,10 @@ import { replyTo } from '../../../supervisors/server/call.ts';
 import type { Call, CallResult, CastResult, From } from '../../../supervisors/index.ts';
 import { isString, union, type Shape } from '../../common/shape.ts';
 import { StoreServer } from '../../common/store-server.ts';
-import type { Branch, NodeReport, ProcessResponse } from './answers.ts';
-import { pidOf, queryProcesses, type ProcessRows, type Order } from './census.ts';
-import type { EventLog } from './diary.ts';
-import { QueryCache } from './fresh.ts';
+import type { Branch, NodeReport, ProcessResponse } from './api-types.ts';
+import { pidOf, queryProcesses, type ProcessRows, type Order } from './processes.ts';
+import type { EventLog } from './event-log.ts';
+import { QueryCache } from './query-cache.ts';
 import { treesOf } from './trees.ts';
 import { markInternal } from '../../common/processes.ts';
 

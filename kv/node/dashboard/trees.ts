@@ -1,11 +1,11 @@
 /** Builds the supervision trees of a node by asking each supervisor for its children. */
 import { innerOf, pidCount, pidThread, runProcess } from '../../../runtime/internal.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
-import { describeName } from './ids.ts';
+import { describeName } from './key-ids.ts';
 import { Supervisor, type ChildInfo } from '../../../supervisors/index.ts';
 import { within } from '../../common/waiting.ts';
-import type { Branch, ObservedProcess } from './answers.ts';
-import { idOf, pidOf, queryProcesses } from './census.ts';
+import type { Branch, ObservedProcess } from './api-types.ts';
+import { idOf, pidOf, queryProcesses } from './processes.ts';
 
 const SUPERVISORS_MAX = 500;
 /**

@@ -26,7 +26,7 @@ import { StoreServer } from '../../common/store-server.ts';
 import { sizeOf } from '../../bucket/admission.ts';
 import type { BucketContext } from '../../bucket/context.ts';
 import type { CellPage, PageRequest } from '../../bucket/external.ts';
-import { withoutValue } from '../../bucket/listing.ts';
+import { withoutValue } from '../../bucket/listing-pages.ts';
 import { ClientService } from '../../bucket/proposer/client-service.ts';
 import { OperationCounts } from '../../bucket/proposer/operation-counts.ts';
 import type { ProposerCall } from '../../bucket/proposer/proposer-server.ts';

@@ -8,8 +8,8 @@
 import { refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { hasCode, type Self } from '../../../runtime/index.ts';
 import { isBucketRunning } from '../../bucket/client.ts';
-import { collectCells, isUnchanged, limitListings } from '../../bucket/collect-keys.ts';
-import { isLearnedTerm, readLearned, ackTerm } from '../../bucket/learner/feed-terms.ts';
+import { collectCells, isUnchanged, limitListings } from '../../bucket/list-keys.ts';
+import { isLearnedTerm, readLearned, ackTerm } from '../../bucket/learner/feed-messages.ts';
 import type { GapReason } from '../../bucket/learner/learner.ts';
 import { selectsOf } from '../../common/selector.ts';
 import { aborted, noBucket, StoreError } from '../../errors.ts';
@@ -25,7 +25,7 @@ import type { EventQueue } from './event-queue.ts';
 import { Subscription, type WatchPlan } from '../../bucket/learner/subscription.ts';
 import { awaitSlice } from '../../common/time-slicing.ts';
 import { shareRequest } from './shared-requests.ts';
-import { KeyTracker, type KeyEvent } from './tracks.ts';
+import { KeyTracker, type KeyEvent } from './key-tracker.ts';
 
 /** The average interval between polls. It determines how late a change is reported if its hint was lost. */
 const POLL_MS = 5000;

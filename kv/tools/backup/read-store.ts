@@ -1,7 +1,7 @@
 /** Reads the keys that belong in a backup from a running cluster. Each key is read linearizably, at its own time. */
 import { tuple } from '../../../runtime/index.ts';
 import { canonicalKey, nameAtom, tuple2 } from '../../../runtime/internal.ts';
-import { streamCells } from '../../bucket/collect-keys.ts';
+import { streamCells } from '../../bucket/list-keys.ts';
 import { wakeupPrefix } from '../../coordination/actors/wakeups.ts';
 import { LEASE_PREFIX } from '../../coordination/leases/lease.ts';
 import { lockPrefix } from '../../coordination/service/queue.ts';

@@ -7,12 +7,12 @@ import { StoreError } from '../../errors.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
 import { counted } from '../../common/list-names.ts';
-import { statusAt } from './asking.ts';
+import { statusAt } from './connection.ts';
 import type { BackupCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
 import { printJson, printLines, printNotice } from './print.ts';
-import { exitCodeOf } from './program-group.ts';
+import { exitCodeOf } from './process-group.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 const PROGRESS_MS = 200;

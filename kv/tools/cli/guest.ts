@@ -13,7 +13,7 @@ import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
 import { castTo, CLUSTER } from '../../common/cast.ts';
 import { pause } from '../../common/waiting.ts';
 import { followHolder } from '../../storage/directory-lock.ts';
-import { connectToCluster, statusAt, type Connection } from './asking.ts';
+import { connectToCluster, statusAt, type Connection } from './connection.ts';
 import { CommandError } from './exit-codes.ts';
 import type { TargetNode } from './commands.ts';
 

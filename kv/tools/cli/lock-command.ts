@@ -10,7 +10,7 @@ import { withLock } from '../../coordination/locks/with-lock.ts';
 import { CommandError } from './exit-codes.ts';
 import { startGuest } from './guest.ts';
 import type { LockCommand } from './commands.ts';
-import { exitCodeOf, ProcessGroup } from './program-group.ts';
+import { exitCodeOf, ProcessGroup } from './process-group.ts';
 import { printNotice } from './print.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;

@@ -15,14 +15,14 @@ import { runNodeCommand } from './node-command.ts';
 import { parseCommand } from './options.ts';
 import { printNotice } from './print.ts';
 import type { Command } from './commands.ts';
-import { runClusterCommand } from './ask-command.ts';
+import { runClusterCommand } from './cluster-command.ts';
 import { runBackupCommand } from './backup-command.ts';
 import { runObserveCommand } from './observe-command.ts';
 import { runLockCommand } from './lock-command.ts';
-import { runListCommand } from './list-command.ts';
+import { runListCommand } from './locks-command.ts';
 import { runSchedulesCommand } from './schedules-command.ts';
 import { runResetCommand } from './reset-command.ts';
-import { startLocalSession } from './local-session.ts';
+import { startLocalSession } from './session.ts';
 import { runTourCommand } from './tour-command.ts';
 import { usage } from './usage.ts';
 

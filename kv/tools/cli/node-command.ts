@@ -19,11 +19,11 @@ import { Evaluator, type Evaluation } from './evaluator.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import type { NodeCommand } from './commands.ts';
 import { jsonLine } from './print.ts';
-import { exitCodeOf } from './program-group.ts';
-import { createJsonOutput, createTextOutput, describeEvaluation, runCode, runPiped, type Evaluate } from './shell.ts';
-import type { Session, SessionEvents } from './local-session.ts';
-import { runTerminal } from './terminal.ts';
-import type { OnShow } from './terminal.ts';
+import { exitCodeOf } from './process-group.ts';
+import { createJsonOutput, createTextOutput, describeEvaluation, runCode, runPiped, type Evaluate } from './script.ts';
+import type { Session, SessionEvents } from './session.ts';
+import { runTerminal } from './repl.ts';
+import type { OnShow } from './repl.ts';
 import { NODE_LOG } from '../../node/log-messages.ts';
 
 export type StartSession = (command: NodeCommand, events: SessionEvents) => Promise<Session>;

@@ -3,11 +3,11 @@
  * node, and runs until it is interrupted.
  */
 import { hasCode } from '../../../runtime/index.ts';
-import type { NodeReport } from '../../node/dashboard/answers.ts';
-import { Collector } from '../../node/dashboard/collect.ts';
-import { startDashboard } from '../../node/dashboard/observe.ts';
+import type { NodeReport } from '../../node/dashboard/api-types.ts';
+import { Collector } from '../../node/dashboard/collector.ts';
+import { startDashboard } from '../../node/dashboard/server.ts';
 import type { BucketSpec } from '../../node/cluster-tree.ts';
-import type { Connection } from './asking.ts';
+import type { Connection } from './connection.ts';
 import type { ObserveCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { startGuest } from './guest.ts';

@@ -11,7 +11,7 @@ import {
 } from '../../storage/data-directory.ts';
 import type { ResetCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { dataDirectory, nodeDirectory, nodeIn, subdirectories } from './local-state.ts';
+import { dataDirectory, nodeDirectory, nodeIn, subdirectories } from './local-directories.ts';
 import { printLines } from './print.ts';
 
 type Selected = DirectoryContents & { readonly path: string };

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Env } from '../../../runtime/index.ts';
 import { CommandError } from './exit-codes.ts';
-import type { Reply } from './shell.ts';
+import type { Reply } from './script.ts';
 
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url));
 const START_TIMEOUT_MS = 60_000;

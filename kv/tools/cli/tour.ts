@@ -11,7 +11,7 @@ import type { Writable } from 'node:stream';
 import type { Env } from '../../../runtime/index.ts';
 import { sleep } from '../../../runtime/internal.ts';
 import { CommandError } from './exit-codes.ts';
-import type { Reply } from './shell.ts';
+import type { Reply } from './script.ts';
 import { runNodeOnTerminal, TourNode, type NodeSettings } from './tour-node.ts';
 import type { TourAction } from './tour-steps.ts';
 

@@ -1,7 +1,7 @@
 /** Runs a test in a simulated cluster with one or more seeds, and reports how to reproduce a failure. */
 import { assertOptions, BadArgumentError } from '../../../runtime/internal.ts';
 import { assertWhole, SEED_MAX, type TestClusterOptions } from './options.ts';
-import { withEventLog } from './story.ts';
+import { withEventLog } from './failure-report.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const SEEDS_MAX = 1_000_000;

@@ -4,9 +4,9 @@
  * connection at its own time, or never.
  */
 import type { Random } from './random.ts';
-import type { VirtualClock } from './clockwork.ts';
+import type { VirtualClock } from './virtual-clock.ts';
 import type { Journal } from './journal.ts';
-import type { Incarnation } from './life.ts';
+import type { Incarnation } from './incarnation.ts';
 import type { Transport } from '../../../runtime/index.ts';
 import type { Address, CloseReason, Connection, ConnectionEvents } from '../../../runtime/internal.ts';
 

@@ -11,11 +11,11 @@ import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate } from '../../node/quorate.ts';
-import { VirtualClock, nextTurn } from './clockwork.ts';
+import { VirtualClock, nextTurn } from './virtual-clock.ts';
 import { assertMs, checkOptions, type CheckedOptions, type TestClusterOptions } from './options.ts';
 import { replaceGlobals } from './node-globals.ts';
 import { streamOf } from './random.ts';
-import { describeFunction, withEventLog } from './story.ts';
+import { describeFunction, withEventLog } from './failure-report.ts';
 import { TestNode, type WithinOptions } from './test-node.ts';
 import { Waits } from './waits.ts';
 import { SimulatedWorld, type Site } from './world.ts';

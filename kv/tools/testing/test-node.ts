@@ -2,7 +2,7 @@
 import { hasCode, QuorateError, type Self } from '../../../runtime/index.ts';
 import { BadArgumentError } from '../../../runtime/internal.ts';
 import type { Quorate } from '../../node/quorate.ts';
-import { describeFunction, describeResult, shorten } from './story.ts';
+import { describeFunction, describeResult, shorten } from './failure-report.ts';
 
 /** The time limit of a step in a test. */
 export interface WithinOptions {

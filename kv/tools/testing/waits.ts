@@ -3,7 +3,7 @@
  * clock, and behaves the same if it is slow or does real I/O between two steps.
  */
 import { runOutside } from '../../../runtime/internal.ts';
-import { nextTurn, settle } from './clockwork.ts';
+import { nextTurn, settle } from './virtual-clock.ts';
 import type { SimulatedWorld } from './world.ts';
 
 interface Wait {

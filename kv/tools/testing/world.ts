@@ -5,9 +5,9 @@
 import type { Exit } from '../../../runtime/index.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import type { Quorate, startQuorate } from '../../node/quorate.ts';
-import { VirtualClock } from './clockwork.ts';
+import { VirtualClock } from './virtual-clock.ts';
 import { Journal } from './journal.ts';
-import { Incarnation, type Machine } from './life.ts';
+import { Incarnation, type Machine } from './incarnation.ts';
 import { Random } from './random.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 

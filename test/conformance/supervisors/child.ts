@@ -7,7 +7,7 @@ import { isTagged, tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer, Next, type CastResult, type InitResult, type StartReturn } from '../../../supervisors/index.ts';
 import { startClass } from '../../../supervisors/start/start-class.ts';
 import { LoggedTerm } from './events.ts';
-import { placeOf } from './spread.ts';
+import { placeOf } from './thread-choice.ts';
 import { reporterOf, reportStart, type LogRef, type Reporter } from './reporter.ts';
 
 export interface Behavior {

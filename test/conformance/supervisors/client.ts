@@ -32,7 +32,7 @@ import type { ServerName } from '../../../supervisors/start/names.ts';
 import { kitRegistry } from './global-names.ts';
 import { KIT_MODULE } from './peers.ts';
 import { STARTED, TableServer, type ServerArgs, type Table } from './server.ts';
-import { placeOf } from './spread.ts';
+import { placeOf } from './thread-choice.ts';
 import { termOf, type Json } from './terms.ts';
 
 export type Step = Readonly<Record<string, Json>>;

@@ -1,6 +1,6 @@
 /** The command `supervisors [--placement P] FILES...` of the conformance runner. */
 import { parseArgs } from 'node:util';
-import { PLACEMENTS, type Placement } from './place.ts';
+import { PLACEMENTS, type Placement } from './placements.ts';
 import { readScenarios, runSupervisorKit } from './runner.ts';
 
 /** Prints traces to stdout and errors to stderr. Resolves to the exit code. */

@@ -2,7 +2,7 @@
  * A stand-in for the `global` registry that stores its names on the scenario's node. The kit checks how servers use a
  * registry, not how a registry reaches agreement across nodes.
  */
-import { scheduler as defaultScheduler } from '../../../runtime/node/default.ts';
+import { scheduler as defaultScheduler } from '../../../runtime/node/default-scheduler.ts';
 import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';

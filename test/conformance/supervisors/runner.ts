@@ -1,6 +1,6 @@
 /** Runs scenarios of the supervisor and gen_server kit and outputs one trace per scenario. */
 import { readFileSync } from 'node:fs';
-import { createPlace, type Place, type Placement, type Stage } from './place.ts';
+import { createPlace, type Place, type Placement, type Stage } from './placements.ts';
 import { runServerScenario, type ServerScenario } from './server-scenario.ts';
 import { runSupervisorScenario, type SupervisorScenario } from './supervisor-scenario.ts';
 import type { Json } from './terms.ts';

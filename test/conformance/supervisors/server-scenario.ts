@@ -4,7 +4,7 @@ import type { Scheduler } from '../../../runtime/process/scheduler.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { Client, type Step } from './client.ts';
 import { Log, type Result } from './log.ts';
-import { settle, type Stage } from './place.ts';
+import { settle, type Stage } from './placements.ts';
 import type { Table } from './server.ts';
 import { termOf, type Json } from './terms.ts';
 

@@ -13,7 +13,7 @@ import { startTerm } from '../../../supervisors/start/start.ts';
 import { createActor, resultOf, type Actor } from './actor.ts';
 import { sleep } from './child.ts';
 import { Log, type Result } from './log.ts';
-import { settle, type Stage } from './place.ts';
+import { settle, type Stage } from './placements.ts';
 import { specOf, startTop, type TreeJson } from './tree.ts';
 import { jsonOf, termOf, atomOrTermOf, type Json } from './terms.ts';
 

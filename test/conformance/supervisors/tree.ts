@@ -13,7 +13,7 @@ import { startChild, type Behavior } from './child.ts';
 import type { ServerName } from '../../../supervisors/start/names.ts';
 import type { Starter } from '../../../supervisors/start/start.ts';
 import { reporterOf, reportStart, type LogRef, type Reporter } from './reporter.ts';
-import { placeOf } from './spread.ts';
+import { placeOf } from './thread-choice.ts';
 import { termOf, atomOrTermOf, type Json, type TermNames } from './terms.ts';
 
 export interface TreeJson {

@@ -6,7 +6,7 @@ import { exampleProgram } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
 import { freeze } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
-import { Machine, type RunningCommand } from '../../kv/tools/cli/command.ts';
+import { Machine, type RunningCommand } from '../../kv/tools/cli/machine.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 
 const PROGRAM = exampleProgram('http-api');

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { findBlocks } from '../../docs/blocks.ts';
 import { freePort } from '../../kit/ports.ts';
-import { Machine, type RunningCommand } from '../../kv/tools/cli/command.ts';
+import { Machine, type RunningCommand } from '../../kv/tools/cli/machine.ts';
 import { repositoryRoot } from '../../tooling/repository.ts';
 
 const TIMEOUT_MS = 180_000;

@@ -12,7 +12,7 @@ import {
 } from '../../../kv/backends/registers.ts';
 import { noQuorum, unknownOutcome } from '../../../kv/errors.ts';
 import { unwrapChecked, encodeValue } from '../../../kv/key.ts';
-import { VirtualClock, settle } from '../../../kv/tools/testing/clockwork.ts';
+import { VirtualClock, settle } from '../../../kv/tools/testing/virtual-clock.ts';
 import { CONTRACT, describeContract, type Check, type Store, type WithStore } from './contract.ts';
 
 /** Each defect, with the check that must detect it. */

@@ -16,8 +16,8 @@ import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { isPid, type Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertResult } from '../../kit/answers.ts';
-import { eventually, settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/results.ts';
+import { eventually, settled, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
 
 const TRAPPING = { trapExit: true };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };

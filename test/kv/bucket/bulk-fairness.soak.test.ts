@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
-import { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { Maintenance } from '../../../kv/bucket/acceptor/maintenance.ts';
 import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 import { innerOf } from '../../../runtime/process/internal-self.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 
 const KEYS = Array.from({ length: 900 }, (_, i) => i);
 const HOUR_MS = 3_600_000;

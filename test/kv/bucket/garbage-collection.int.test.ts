@@ -13,9 +13,9 @@ import type { Ballot, Cell, Prepare } from '../../../kv/paxos/messages.ts';
 import { termToText } from '../../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
-import { eventually, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
 import { isSoak } from '../../kit/soak.ts';
-import { assertResult } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/results.ts';
 
 const MINE = { bucket: 'Mine' };
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };

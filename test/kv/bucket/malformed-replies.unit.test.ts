@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { catchUp } from '../../../kv/bucket/acceptor/catch-up.ts';
-import { learnedTerm } from '../../../kv/bucket/learner/feed-terms.ts';
-import { writeKeysPage } from '../../../kv/bucket/listing.ts';
+import { learnedTerm } from '../../../kv/bucket/learner/feed-messages.ts';
+import { writeKeysPage } from '../../../kv/bucket/listing-pages.ts';
 import { PaxosKV } from '../../../kv/index.ts';
 import { firstConfig } from '../../../kv/membership/config.ts';
 import type { Member } from '../../../kv/paxos/messages.ts';
@@ -11,9 +11,9 @@ import { SHARDS } from '../../../kv/storage/keys/shards.ts';
 import { Table } from '../../../kv/storage/table.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { GenServer, type From } from '../../../supervisors/index.ts';
-import { CHOSEN } from '../kit/chosen.ts';
-import { eventually, withCluster } from '../kit/cluster-inside.ts';
-import { kvOf } from '../kit/bound.ts';
+import { CHOSEN } from '../kit/chosen-entry.ts';
+import { eventually, withCluster } from '../kit/in-process-cluster.ts';
+import { kvOf } from '../kit/bind-to-node.ts';
 
 const ALONE = { clusterSize: 1 };
 const KEY = canonicalKey('key', true);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
+import type { Maintenance } from '../../../kv/bucket/acceptor/maintenance.ts';
 import { localBucket, type BucketContext } from '../../../kv/bucket/context.ts';
 import type { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { kv, PaxosKV, type PutOptions } from '../../../kv/index.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { Maintenance } from '../../../kv/bucket/acceptor/upkeep.ts';
+import { Maintenance } from '../../../kv/bucket/acceptor/maintenance.ts';
 import { localBucket } from '../../../kv/bucket/context.ts';
 import { Bucket, cron, kv, PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../../kv/index.ts';
 import { unwrapChecked, encodeKey } from '../../../kv/key.ts';
@@ -14,7 +14,7 @@ import { Supervisor } from '../../../supervisors/index.ts';
 import { retainedHeap, retainedMemory } from '../../kit/heap.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 let count = 0;

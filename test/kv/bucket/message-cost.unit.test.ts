@@ -1,8 +1,8 @@
 /** Tests that the binary payloads of store messages are subject to the same cost limits as terms. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readLearned } from '../../../kv/bucket/learner/feed-terms.ts';
-import { readKeysPage } from '../../../kv/bucket/listing.ts';
+import { readLearned } from '../../../kv/bucket/learner/feed-messages.ts';
+import { readKeysPage } from '../../../kv/bucket/listing-pages.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import { FIRST_ROUND_MAX, firstConfig } from '../../../kv/membership/config.ts';
 import { assertVersion, readConfig } from '../../../kv/membership/messages.ts';

@@ -7,7 +7,7 @@ import { localBucket } from '../../../kv/bucket/context.ts';
 import { ProposerEngine } from '../../../kv/bucket/proposer/proposer-engine.ts';
 import { readRequests, type RequestBatch } from '../../../kv/bucket/wire.ts';
 import type { ProposerLimits } from '../../../kv/paxos/proposer-state.ts';
-import { eventually, withCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/in-process-cluster.ts';
 
 const COUNT = 20;
 const OTHERS = 2;

@@ -7,7 +7,7 @@ import { pushReply, replyTerm } from '../../../kv/bucket/wire.ts';
 import { PaxosKV, type Quorate } from '../../../kv/index.ts';
 import { fieldsOf } from '../../../kv/storage/fields.ts';
 import type { LocalNode } from '../../../runtime/index.ts';
-import { LONG_LEASE, withCluster } from '../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster } from '../kit/in-process-cluster.ts';
 
 /** Makes the member answer every request of `asker` with `taken`, without voting. */
 function forgeReplies(member: LocalNode, asker: LocalNode, hasNonce: boolean): void {

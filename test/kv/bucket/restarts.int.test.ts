@@ -10,8 +10,8 @@ import type { Ballot, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertResult } from '../../kit/answers.ts';
-import { eventually, settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/results.ts';
+import { eventually, settled, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
 
 const MINE = { bucket: 'Mine' };
 const ROLES = ['Acceptor', 'Proposer', 'Learner'] as const;

@@ -5,7 +5,7 @@ import { CLUSTER } from '../../../kv/common/cast.ts';
 import { realEnv } from '../../../runtime/env.ts';
 import { atom, tuple } from '../../../runtime/index.ts';
 import { GenServer } from '../../../supervisors/index.ts';
-import { eventually, withCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/in-process-cluster.ts';
 
 test('a flood of malformed messages logs at most 50 lines, and logging resumes after a minute', () =>
   withCluster(async (cluster) => {

@@ -22,8 +22,8 @@ import { allCorruptions } from '../../fuzz/live-store.ts';
 import { membershipTerms } from '../../fuzz/membership-terms.ts';
 import { freePort } from '../../kit/ports.ts';
 import { readRepositoryTexts } from '../../tooling/repository.ts';
-import { eventually, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { eventually, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const a = nameAtom;
 /** This exceeds the restart limit of every supervisor. */

@@ -14,7 +14,7 @@ import { atom, Exit, isDown, tuple, type Pid, type Self } from '../../../runtime
 import { GenServer, Next, type From, type InitResult } from '../../../supervisors/index.ts';
 import { replyTo } from '../../../supervisors/server/call.ts';
 import { retainedHeap } from '../../kit/heap.ts';
-import { eventually, withCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/in-process-cluster.ts';
 
 const ALONE = { clusterSize: 1 };
 const OWN = { bucket: LOCK_BUCKET };

@@ -8,7 +8,7 @@ import { REFUSED } from '../../../kv/common/store-server.ts';
 import type { Self } from '../../../runtime/index.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
 import { GenServer } from '../../../supervisors/index.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 
 const withPeer = (fn: (self: Self, quorate: Quorate) => Promise<void>): Promise<void> =>
   withCluster(async (cluster) => {

@@ -14,11 +14,11 @@ import { GenServer, Next, Registry, startable, Supervisor } from '../../../super
 import type { Call, CallResult, CastResult, From, InitResult } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { PlacedCounter } from '../../supervisors/placed-counter.ts';
-import { eventually, InProcessCluster } from '../kit/cluster-inside.ts';
+import { eventually, InProcessCluster } from '../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 import { LogRecorder } from '../../kit/log.ts';
 import { times } from '../../kit/soak.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const cluster = new ThreeNodes({ leaseMs: 2000 });
 const { on } = cluster;

@@ -13,8 +13,8 @@ import {
   type QuorateOptions,
   type WithLockOptions,
 } from '../../../kv/index.ts';
-import { settle } from '../../../kv/tools/testing/clockwork.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import { settle } from '../../../kv/tools/testing/virtual-clock.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { Exit, type Self } from '../../../runtime/index.ts';
 import { LogRecorder } from '../../kit/log.ts';

@@ -3,7 +3,7 @@ import { after, before } from 'node:test';
 import { unregisterLocalBucket, registerLocalBucket, localBucket } from '../../../kv/bucket/context.ts';
 import type { Quorate, QuorateOptions } from '../../../kv/index.ts';
 import type { Self } from '../../../runtime/index.ts';
-import { InProcessCluster } from './cluster-inside.ts';
+import { InProcessCluster } from './in-process-cluster.ts';
 
 export class ThreeNodes extends InProcessCluster {
   readonly nodes: [Quorate, Quorate, Quorate] = [] as unknown as [Quorate, Quorate, Quorate];

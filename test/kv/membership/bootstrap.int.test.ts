@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QuorateOptions } from '../../../kv/index.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -14,8 +14,8 @@ import {
   startThree,
   untilCondition,
   untilVoters,
-} from './live.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+} from './cluster-helpers.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 test('two of three initial members bootstrap a cluster, and the third takes the vacant vote', () =>
   withCluster(async (cluster) => {

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, type BucketOptions, type Quorate } from '../../../kv/index.ts';
 import { Supervisor } from '../../../supervisors/index.ts';
-import { assertResult } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/results.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
-import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './live.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
+import { assertEmpty, assertKeys, namesOf, startReady, startThree, untilCondition } from './cluster-helpers.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const bucket = 'Extra';
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -17,7 +17,7 @@ import {
   startThree,
   untilCondition,
   untilVoters,
-} from './live.ts';
+} from './cluster-helpers.ts';
 
 function forceReset({ node, status }: Quorate, members: number[], cluster = status?.cluster ?? ''): Promise<void> {
   return node.run(() => Cluster.forceReset({ cluster, members: namesOf(...members) }));

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import {
   assertKeys,
   epochOf,
@@ -16,7 +16,7 @@ import {
   startThree,
   untilCondition,
   untilVoters,
-} from './live.ts';
+} from './cluster-helpers.ts';
 
 test('a member that shuts down hands its vote to a non-voting node, so the next member may fail at once', () =>
   withCluster(async (cluster) => {

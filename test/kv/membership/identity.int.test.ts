@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { TransferServer } from '../../../kv/membership/transfer-server.ts';
 import { realEnv } from '../../../runtime/env.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import {
   assertKeys,
   assertNoQuorum,
@@ -18,7 +18,7 @@ import {
   startThree,
   untilCondition,
   untilVoters,
-} from './live.ts';
+} from './cluster-helpers.ts';
 
 test('a directory that is reopened under another node name keeps its vote, without a state transfer', (t) =>
   withCluster(async (cluster) => {

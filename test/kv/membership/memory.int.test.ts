@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster, type Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import {
   assertEmpty,
   assertKeys,
@@ -15,7 +15,7 @@ import {
   startThree,
   untilCondition,
   untilVoters,
-} from './live.ts';
+} from './cluster-helpers.ts';
 
 const MEMORY = { storage: 'memory' } as const;
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startQuorate, type QuorateOptions } from '../../../kv/index.ts';
 import { badarg } from '../../kit/errors.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 
 test('invalid options are refused before anything starts', async () => {
   await withCluster(async (cluster) => {

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterStatus, Health, PutResult } from '../../../kv/index.ts';
-import { assertResult } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/results.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 import { until } from '../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';
-import { namesOf } from './live.ts';
+import { namesOf } from './cluster-helpers.ts';
 
 const READY_MS = 120_000;
 const NOTHING_MISSING = { missing: 0, example: null };

@@ -5,9 +5,18 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
-import { assertKeys, namesOf, putKeys, resize, startReady, startThree, untilCondition, untilVoters } from './live.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
+import {
+  assertKeys,
+  namesOf,
+  putKeys,
+  resize,
+  startReady,
+  startThree,
+  untilCondition,
+  untilVoters,
+} from './cluster-helpers.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 /** Puts new keys while `work` runs, and resolves to those that were acknowledged. */
 async function writeDuring({ node }: Quorate, work: () => Promise<void>): Promise<string[]> {

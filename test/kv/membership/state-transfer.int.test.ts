@@ -7,9 +7,18 @@ import { TransferServer } from '../../../kv/membership/transfer-server.ts';
 import { storageAt } from '../../../kv/storage/replica.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
-import { assertKeys, epochOf, namesOf, putKeys, replaceMember, startReady, startThree, untilVoters } from './live.ts';
-import { kvOf, paxosKvOf } from '../kit/bound.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
+import {
+  assertKeys,
+  epochOf,
+  namesOf,
+  putKeys,
+  replaceMember,
+  startReady,
+  startThree,
+  untilVoters,
+} from './cluster-helpers.ts';
+import { kvOf, paxosKvOf } from '../kit/bind-to-node.ts';
 
 const bucket = 'Extra';
 

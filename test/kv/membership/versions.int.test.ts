@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
-import { nameOf, namesOf, startReady, startThree, untilVoters } from './live.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
+import { nameOf, namesOf, startReady, startThree, untilVoters } from './cluster-helpers.ts';
 
 /** Creates the key, which must not exist, and returns its version. */
 async function create({ node }: Quorate, key: string): Promise<number> {

@@ -6,7 +6,7 @@ import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Task } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const epmd = { port: await freePort() };

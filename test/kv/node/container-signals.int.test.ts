@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { QuorateOptions } from '../../../kv/index.ts';
-import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/machine.ts';
+import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/privileged.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
 

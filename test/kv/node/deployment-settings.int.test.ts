@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { hasReason } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import { badarg } from '../../kit/errors.ts';
 
 test('an empty host and a data directory that starts with ~ are rejected', () =>

@@ -9,7 +9,7 @@ import { Storage } from '../../../kv/storage/storage.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { reasonCodes } from '../../kit/log.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const ALONE = { name: 'a@127.0.0.1', cookie: 'secret', epmd: { port: await freePort() }, clusterSize: 1 } as const;
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { finderOf, type Discovery, type Resolvers } from '../../../kv/node/discovery.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 import { until } from '../../kit/wait.ts';
 import { badarg } from '../../kit/errors.ts';
 

@@ -14,10 +14,10 @@ import { resume, suspend } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
-import { assertResult } from '../../kit/answers.ts';
-import { settled, withCluster } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/results.ts';
+import { settled, withCluster } from '../kit/in-process-cluster.ts';
 import { hasReason, reasonCodes } from '../../kit/log.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 test('a node without a quorum is live but not ready, and stays started once it has had a quorum', () =>
   withCluster(async (cluster) => {

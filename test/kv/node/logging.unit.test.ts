@@ -4,9 +4,9 @@ import { test, type TestContext } from 'node:test';
 import { pino } from 'pino';
 import { STARTUP_MS } from '../../../kv/membership/status-log.ts';
 import type { QuorateOptions } from '../../../kv/index.ts';
-import { settle } from '../../../kv/tools/testing/clockwork.ts';
+import { settle } from '../../../kv/tools/testing/virtual-clock.ts';
 import { LogRecorder } from '../../kit/log.ts';
-import { eventually, withCluster } from '../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../kit/in-process-cluster.ts';
 import { SlowWorld } from '../kit/slow-world.ts';
 
 function createWorld(t: TestContext, seed: number, size: number, options: QuorateOptions): [SlowWorld, LogRecorder] {

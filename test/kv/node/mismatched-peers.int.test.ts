@@ -16,7 +16,7 @@ import { makeCertificates, skipWithoutOpenssl } from '../../kit/certificates.ts'
 import { hasReason, LogRecorder } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
-import { withCluster } from '../kit/cluster-inside.ts';
+import { withCluster } from '../kit/in-process-cluster.ts';
 
 const [N1, N2] = ['n1@127.0.0.1', 'n2@127.0.0.1'] as const;
 const COMMON = { dataDir: null, bootstrap: 'new', peers: [N1, N2], clusterSize: 2 } as const;

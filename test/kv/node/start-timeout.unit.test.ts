@@ -9,7 +9,7 @@ import { LogRecorder } from '../../kit/log.ts';
 import { MemoryNetwork } from '../../kit/memory-network.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
 import { errorWith } from '../../kit/errors.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 /** Each file operation first waits for `delay`, which gets the path of its directory. */
 function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log = new LogRecorder()): Promise<Quorate> {

@@ -23,7 +23,7 @@ import { hasErlang, runWithFewDescriptors, startErlang } from '../../kit/program
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { hasReason, LogRecorder, reasonCodes } from '../../kit/log.ts';
-import { boundTo, kvOf, paxosKvOf, startCaller } from '../kit/bound.ts';
+import { boundTo, kvOf, paxosKvOf, startCaller } from '../kit/bind-to-node.ts';
 
 const PLACED = new URL('../../fixtures/placed.js', import.meta.url).href;
 const NODE = { cookie: 'secret', epmd: { port: await freePort() }, logger: false } as const;

@@ -6,7 +6,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { test } from 'node:test';
 import { COMMAND } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
-import { Machine } from '../tools/cli/command.ts';
+import { Machine } from '../tools/cli/machine.ts';
 
 const FULL = '/dev/full';
 

@@ -9,7 +9,7 @@ import type { Change } from '../../../kv/paxos/change.ts';
 import type { RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
-import { EventQueue } from '../../../kv/tools/testing/agenda.ts';
+import { EventQueue } from '../../../kv/tools/testing/event-queue.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const RUN_MS = 4000;

@@ -15,7 +15,7 @@ import { test } from 'node:test';
 import type { StateError } from '../../../kv/errors.ts';
 import { ensureCookie, readCookieIn } from '../../../kv/storage/cookie-file.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
-import { skipWithoutOtherOwners } from '../../kit/machine.ts';
+import { skipWithoutOtherOwners } from '../../kit/privileged.ts';
 
 function assertRefused(directory: string, condition: string): Promise<void> {
   return assert.rejects(ensureCookie(directory), (error: StateError) => {

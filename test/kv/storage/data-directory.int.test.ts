@@ -14,7 +14,7 @@ import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
 import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
 import { openDirectory, realEnv } from '../../../runtime/internal.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
-import { mountDrive, skipWithoutDrives } from '../../kit/machine.ts';
+import { mountDrive, skipWithoutDrives } from '../../kit/privileged.ts';
 import { unlessSoak } from '../../kit/soak.ts';
 
 const HARD: HardState = { ...createHardState('id', 'n1@host', 'disk'), syncedEpoch: 1 };

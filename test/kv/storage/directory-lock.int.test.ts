@@ -10,7 +10,7 @@ import { DirectoryInUse, followHolder, lockDirectory } from '../../../kv/storage
 import { io } from '../../../runtime/io/io.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { createFifo } from '../../kit/fifo.ts';
-import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/machine.ts';
+import { IN_PID_NAMESPACE, skipWithoutPidNamespaces } from '../../kit/privileged.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 

@@ -4,7 +4,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../../kit/machine.ts';
+import { mountDisk, mountDrive, mountThinDrive, skipWithoutDrives, skipWithoutMounts } from '../../kit/privileged.ts';
 import { isSoak } from '../../kit/soak.ts';
 import { until } from '../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';

@@ -5,8 +5,8 @@ import type { Quorate } from '../../../kv/index.ts';
 import type { FaultyDisk } from '../../../kv/tools/testing/faulty-disk.ts';
 import { reasonCodes } from '../../kit/log.ts';
 import { until } from '../../kit/wait.ts';
-import { settled, withCluster, type InProcessCluster } from '../kit/cluster-inside.ts';
-import { paxosKvOf } from '../kit/bound.ts';
+import { settled, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
+import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, i) => i);
 const RETRY = { noQuorum: 'retry', timeoutMs: 60_000 } as const;

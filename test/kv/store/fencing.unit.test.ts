@@ -7,8 +7,8 @@ import type { LockHold } from '../../../kv/coordination/locks/hold.ts';
 import { isPurgeable } from '../../../kv/paxos/change.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../runtime/errors.ts';
-import { assertResult } from '../../kit/answers.ts';
-import { eventually } from '../kit/cluster-inside.ts';
+import { assertResult } from '../../kit/results.ts';
+import { eventually } from '../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
 
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };

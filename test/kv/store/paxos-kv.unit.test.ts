@@ -8,9 +8,9 @@ import { isDown } from '../../../runtime/process/message.ts';
 import { atom, nameAtom } from '../../../runtime/term/atom.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { eventually, settled } from '../kit/cluster-inside.ts';
+import { eventually, settled } from '../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
-import { assertResult } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/results.ts';
 
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 const cluster = new ThreeNodes();

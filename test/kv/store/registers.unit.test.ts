@@ -12,9 +12,9 @@ import { hasCode } from '../../../runtime/errors.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import type { Pid } from '../../../runtime/term/pid.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { eventually, InProcessCluster } from '../kit/cluster-inside.ts';
+import { eventually, InProcessCluster } from '../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../kit/three-nodes.ts';
-import { assertResult } from '../../kit/answers.ts';
+import { assertResult } from '../../kit/results.ts';
 import { readVersioned, VersionConflict, writeVersioned } from '../../kit/versioned.ts';
 
 const cluster = new ThreeNodes();

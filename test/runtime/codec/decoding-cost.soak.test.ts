@@ -13,7 +13,7 @@ import { copyTerm } from '../../../runtime/term/copy.ts';
 import { describeTerm } from '../../../runtime/term/describe.ts';
 import { KEY_DEPTH_MAX } from '../../../runtime/term/map-keys.ts';
 import { isTuple, tuple } from '../../../runtime/term/tuple.ts';
-import { cpuTimeOf } from '../../kit/cost.ts';
+import { cpuTimeOf } from '../../kit/cpu-time.ts';
 import { retainedHeap } from '../../kit/heap.ts';
 import { errorWith } from '../../kit/errors.ts';
 

@@ -10,7 +10,7 @@ import { termKey } from '../../../runtime/term/map-keys.ts';
 import { ImproperList, struct } from '../../../runtime/term/opaque.ts';
 import { assertSendable } from '../../../runtime/term/sendable.ts';
 import { tuple } from '../../../runtime/term/tuple.ts';
-import { cpuTimeOf } from '../../kit/cost.ts';
+import { cpuTimeOf } from '../../kit/cpu-time.ts';
 
 type Wrap = (inner: unknown) => unknown;
 

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { NamespaceNetwork, skipWithoutNamespaces } from '../../faults/namespaces.ts';
-import { skipWithoutMounts } from '../../kit/machine.ts';
+import { skipWithoutMounts } from '../../kit/privileged.ts';
 import { COMMAND, testProgram } from '../../kit/package.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';

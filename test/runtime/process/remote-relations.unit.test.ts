@@ -6,7 +6,7 @@ import { atom } from '../../../runtime/term/atom.ts';
 import { Exit } from '../../../runtime/term/exit-reason.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
-import { RemoteRelationTracker } from '../../../runtime/thread/far-relations.ts';
+import { RemoteRelationTracker } from '../../../runtime/thread/remote-relation-tracker.ts';
 
 test("remote links and monitors get noproc, not the thread's reason, for a process that exited before its thread", () => {
   const [localNode, remoteNode] = [atom('here@host'), atom('there@host')];

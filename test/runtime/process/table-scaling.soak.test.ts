@@ -8,9 +8,9 @@ import { atom, Exit, type Self } from '../../../runtime/index.ts';
 import { SteadyMap } from '../../../runtime/steady-map.ts';
 import { Pid } from '../../../runtime/term/pid.ts';
 import { Ref } from '../../../runtime/term/ref.ts';
-import { RemoteRelationTracker } from '../../../runtime/thread/far-relations.ts';
+import { RemoteRelationTracker } from '../../../runtime/thread/remote-relation-tracker.ts';
 import { Groups } from '../../../supervisors/registry/pg-groups.ts';
-import { cpuTimeOf } from '../../kit/cost.ts';
+import { cpuTimeOf } from '../../kit/cpu-time.ts';
 import { retainedHeap } from '../../kit/heap.ts';
 import { inProcess } from '../../kit/scheduler.ts';
 

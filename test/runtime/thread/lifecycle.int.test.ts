@@ -10,7 +10,7 @@ import { createSharedTable, isAliveIn, ProcessTable } from '../../../runtime/pro
 import { pidThread } from '../../../runtime/term/pid.ts';
 import { beforeTimer, until } from '../../kit/wait.ts';
 
-const EXITING = new URL('../../fixtures/leaving.js', import.meta.url).href;
+const EXITING = new URL('../../fixtures/exiting-threads.js', import.meta.url).href;
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const ISOLATED = { isolated: true };
 const TIMEOUT_MS = 20_000;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Exit, isDown, LocalNode } from '../../../runtime/index.ts';
 
-const MODULE = new URL('../../fixtures/at-a-pipe.js', import.meta.url).href;
+const MODULE = new URL('../../fixtures/pipe-readers.js', import.meta.url).href;
 const TIMEOUT = { timeoutMs: 30_000 };
 
 for (const [exported, reason] of Object.entries({ blocks: /^killed$/, fillsHeap: /^thread_exit.*out of memory/ })) {

@@ -6,10 +6,10 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { isDown, LocalNode, offload } from '../../../runtime/index.ts';
 import { describeTerm } from '../../../runtime/internal.ts';
-import { LISTENERS, UNUSUAL_ERRORS } from '../../fixtures/odd-throws.ts';
+import { LISTENERS, UNUSUAL_ERRORS } from '../../fixtures/unusual-errors.ts';
 import { until } from '../../kit/wait.ts';
 
-const odd = new URL('../../fixtures/odd-throws.js', import.meta.url).href;
+const odd = new URL('../../fixtures/unusual-errors.js', import.meta.url).href;
 
 for (const kind of Object.keys(UNUSUAL_ERRORS))
   test(`an unusual uncaught exception ends only its thread: ${kind}`, async (t) => {
@@ -79,7 +79,9 @@ test('the exit of a thread is reported while its nested worker is blocked', asyn
 for (const kind of Object.keys(LISTENERS))
   for (const isHooked of [false, true])
     test(`the exit of a thread is reported even if its first exit listener ${kind} (signal-exit: ${isHooked})`, async (t) => {
-      const entry = isHooked ? { threadEntry: new URL('../../fixtures/hooked-entry.js', import.meta.url).href } : {};
+      const entry = isHooked
+        ? { threadEntry: new URL('../../fixtures/signal-exit-entry.js', import.meta.url).href }
+        : {};
       const node = await LocalNode.start({ threads: 1, logger: false, ...entry });
       t.after(() => node.stop());
       await node.run(async (self) => {

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { UsageError } from './options.ts';
-import { scenarioOptions } from './void.ts';
+import { scenarioOptions } from './run-seeds.ts';
 import type { SimOptions } from './options.ts';
 import type { Knobs, Scenario, ScenarioReport } from '../scenario.ts';
 

@@ -4,7 +4,7 @@
  */
 import { addTo, describeTotals } from './output.ts';
 import { UsageError } from './options.ts';
-import { reportFailure, scenarioOptions } from './void.ts';
+import { reportFailure, scenarioOptions } from './run-seeds.ts';
 import type { Totals } from './output.ts';
 import type { SimOptions } from './options.ts';
 import type { Scenario } from '../scenario.ts';

@@ -1,6 +1,6 @@
 /** The actor of the simulation. It counts calls by appending their ids to a list, and each method returns that list. */
 import type { Actor } from '../../../kv/index.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Ids } from './actor-history.ts';
 import type { PlannedCall } from './actor-plan.ts';
 import { sleepOn } from './lock-callers.ts';

@@ -134,7 +134,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     'a member reports its observation when it gets a Prepare for one of many keys that ended together',
     'restarts',
     60,
-    ['bucket/acceptor/mass-ends', 'observe(this.#core, key, bind.life, []);', ''],
+    ['bucket/acceptor/mass-expiry', 'observe(this.#core, key, bind.life, []);', ''],
   ),
   control('anybody-answers', 'only a member that was asked can answer a proposer', 'forging', 20, [
     'bucket/proposer/proposer-engine',
@@ -147,7 +147,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     'if (true)',
   ]),
   control('gaps-hidden', 'a watch reports a gap where it has missed a change', 'onlookers', 60, [
-    'store/watch/tracks',
+    'store/watch/key-tracker',
     '!state.isAfterGap && hasMissedChange(state, cell)',
     'false',
   ]),

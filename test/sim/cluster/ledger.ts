@@ -5,7 +5,7 @@
  */
 import { decodeValue, encodeKey } from '../../../kv/key.ts';
 import { isComplete, transferQuorum } from '../../../kv/paxos/transfer.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
 import type { HardStates } from './hard-states.ts';
 import type { Site, World } from './world.ts';

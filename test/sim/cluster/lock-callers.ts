@@ -1,7 +1,7 @@
 /** The callers of `Paxtor.lock`, `withLock` and `withLocks`, and what they do while they hold a lock. */
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
-import { FencedWrites } from './guarded-writes.ts';
+import { FencedWrites } from './fenced-writes.ts';
 import { isHolding, type Holder, type LockChecks } from './lock-checks.ts';
 import type { LockParameters, PlannedRequest } from './lock-plan.ts';
 import type { Hold, Quorate, Self } from './system.ts';

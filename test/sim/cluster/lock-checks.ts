@@ -3,7 +3,7 @@
  * `remainingMs` guarantees.
  */
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Hold } from './system.ts';

@@ -2,7 +2,7 @@
  * The callers of leaders, singletons, `{ global }` names, `once` and `cron`, and the checks that are specific to them.
  */
 import type { LeaderInfo } from '../../../kv/index.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Env } from '../../../runtime/env.ts';
 import type { Call as Request, CallResult, GenServer, InitResult } from '../../../supervisors/index.ts';
 import { Violation } from '../invariants.ts';

@@ -1,8 +1,8 @@
 /** The scenarios of the cluster simulation. */
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
-import { SMALL_LIMITS } from './in-small.ts';
-import { drawSleep, drawTakeover, VOTERS } from './lock-plots.ts';
+import { SMALL_LIMITS } from './small-limits.ts';
+import { drawSleep, drawTakeover, VOTERS } from './lock-takeovers.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';

@@ -11,7 +11,7 @@ import type {
   Versioned,
 } from '../../../kv/backends/registers.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { World } from './world.ts';

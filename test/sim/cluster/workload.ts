@@ -6,7 +6,7 @@ import { Violation } from '../invariants.ts';
 import { History } from '../history.ts';
 import type { HistoryOperation } from '../linearizable.ts';
 import type { PlannedOperation } from './plan.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Pid, Quorate } from './system.ts';
 import type { Site, World } from './world.ts';
 

@@ -6,7 +6,7 @@ import type { Registers } from '../../../kv/backends/registers.ts';
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
-import type { Incarnation, Machine } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation, Machine } from '../../../kv/tools/testing/incarnation.ts';
 import { SimulatedWorld, type Site } from '../../../kv/tools/testing/world.ts';
 import { SimulatedPostgres } from '../postgres/database.ts';
 import type { LockParameters } from './lock-plan.ts';

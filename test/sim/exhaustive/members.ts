@@ -6,12 +6,12 @@ import { PlainEntries } from '../../../kv/paxos/entries.ts';
 import { compareBallots, isLower, sameBallot } from '../../../kv/paxos/ballot.ts';
 import { ballotText, cellText, Interner } from './intern.ts';
 import { memberName, memberOf } from './names.ts';
-import { NO_REPLY } from './words.ts';
+import { NO_REPLY } from './intern-tables.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import type { Config, Entry, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Progress, SourceState } from '../../../kv/paxos/transfer.ts';
 import type { Cores } from '../cores.ts';
-import type { InternTables } from './words.ts';
+import type { InternTables } from './intern-tables.ts';
 
 export const KEY = 'k';
 

@@ -19,7 +19,7 @@ import { Properties } from './properties.ts';
 import { ENDED, UNSTARTED } from './proposal-step.ts';
 import { Proposals } from './proposals.ts';
 import { copyMember, copyState, decode, encodeHead, encodeMember, initialState, join, withNumber } from './state.ts';
-import { NO_REPLY, InternTables } from './words.ts';
+import { NO_REPLY, InternTables } from './intern-tables.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Cores } from '../cores.ts';
 import type { MemberStep } from './members.ts';

@@ -1,7 +1,7 @@
 /** Describes the steps of a trace. Members keep their letters throughout, although the search reorders them. */
 import { ballotText } from './intern.ts';
 import { LEARNED, TIMEOUT } from './proposal-step.ts';
-import { NO_REPLY, replyText, requestText } from './words.ts';
+import { NO_REPLY, replyText, requestText } from './intern-tables.ts';
 import type { Config } from '../../../kv/paxos/messages.ts';
 import type { Model } from './model.ts';
 import type { MemberStep } from './members.ts';

@@ -8,7 +8,7 @@ import type { Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
 import type { Value } from '../linearizable.ts';
 import type { OperationPlan } from './scenario.ts';
-import type { Answer } from './words.ts';
+import type { Answer } from './intern-tables.ts';
 
 export function isForget(effect: ProposerEffect): boolean {
   return effect.kind === 'hint' && effect.message.kind === 'purge';

@@ -11,7 +11,7 @@ import type { Ballot } from '../../../kv/paxos/messages.ts';
 import type { HistoryOperation } from '../linearizable.ts';
 import type { OperationPlan, Scope } from './scenario.ts';
 import type { State } from './state.ts';
-import type { Answer, Offer, InternTables } from './words.ts';
+import type { Answer, Offer, InternTables } from './intern-tables.ts';
 
 export class Properties {
   readonly #variant: Scope;

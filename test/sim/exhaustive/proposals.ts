@@ -18,7 +18,7 @@ import type { Prepared, Proposer, ProposerEffect } from '../../../kv/paxos/propo
 import type { Cores } from '../cores.ts';
 import type { Input, ProposalStep } from './proposal-step.ts';
 import type { OperationPlan, Scope } from './scenario.ts';
-import type { InternTables } from './words.ts';
+import type { InternTables } from './intern-tables.ts';
 
 const NOTHING_PREPARED = 0;
 /** The round that stands in when the plan has no more rounds. A step that draws it is discarded. */

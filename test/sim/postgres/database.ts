@@ -3,7 +3,7 @@
  * from most other machines. Connections also fail by themselves, before or after the commit.
  */
 import type { Connect, Connection, Exchange, Reply } from '../../../kv/backends/postgres/exchange.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { World } from '../cluster/world.ts';
 import { Tables } from './tables.ts';
 

@@ -2,7 +2,7 @@
  * The network between one instance and one address, and the `redis` package on top of it. Messages keep their order
  * within a connection. Commands in flight may still arrive after the connection broke or the instance crashed.
  */
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Value } from './lua.ts';
 import type { SimulatedRedis } from './server.ts';
 import type { Instance, RedisWorld } from './world.ts';

@@ -1,7 +1,7 @@
 /** Reads, changes, deletions and listings on the instances. Their results must be those of linearizable registers. */
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
 import type { Versioned } from '../../../kv/backends/registers.ts';
-import type { Incarnation } from '../../../kv/tools/testing/life.ts';
+import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import { History } from '../history.ts';
 import type { Value } from '../linearizable.ts';

@@ -2,9 +2,9 @@
 import type { BackendHost } from '../../../kv/backends/backend.ts';
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
-import { VirtualClock } from '../../../kv/tools/testing/clockwork.ts';
+import { VirtualClock } from '../../../kv/tools/testing/virtual-clock.ts';
 import { Journal } from '../../../kv/tools/testing/journal.ts';
-import { Incarnation, type Machine } from '../../../kv/tools/testing/life.ts';
+import { Incarnation, type Machine } from '../../../kv/tools/testing/incarnation.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Self, System } from '../cluster/system.ts';
 import { Violation } from '../invariants.ts';

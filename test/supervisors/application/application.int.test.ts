@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { scheduler } from '../../../runtime/node/default.ts';
+import { scheduler } from '../../../runtime/node/default-scheduler.ts';
 import type { Self } from '../../../runtime/process/self.ts';
 import { atom } from '../../../runtime/term/atom.ts';
 import {

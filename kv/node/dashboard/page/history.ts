@@ -2,7 +2,7 @@
  * The time series of the charts. Nodes report cumulative counters, and the browser computes rates from consecutive
  * polls. Only the browser keeps this history, for 15 minutes.
  */
-import type { ClusterResponse, NodeReport, ObservedNode, OperationReport } from '../answers.ts';
+import type { ClusterResponse, NodeReport, ObservedNode, OperationReport } from '../api-types.ts';
 
 export const SAMPLES_MAX = 450;
 

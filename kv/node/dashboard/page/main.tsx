@@ -4,14 +4,14 @@
  */
 import { render, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { ClusterResponse, CoordinationResponse } from '../answers.ts';
-import { Search } from './find-all.tsx';
+import type { ClusterResponse, CoordinationResponse } from '../api-types.ts';
+import { Search } from './search.tsx';
 import { count, shortNames } from './format.ts';
 import { History } from './history.ts';
-import { Pill } from './parts.tsx';
+import { Pill } from './components.tsx';
 import { usePolled } from './poll.ts';
 import { linkTo, useRoute, VIEWS, type Route, type View } from './route.ts';
-import { DashboardProvider, type DashboardState } from './seen.ts';
+import { DashboardProvider, type DashboardState } from './context.ts';
 import { ActorsView } from './views/actors.tsx';
 import { ClusterView } from './views/cluster.tsx';
 import { LocksView } from './views/locks.tsx';
@@ -20,7 +20,7 @@ import { SchedulesView } from './views/schedules.tsx';
 import { SingletonsView } from './views/singletons.tsx';
 import { StoreView } from './views/store.tsx';
 import { SupervisionView } from './views/supervision.tsx';
-import { MetricsView } from './views/wire.tsx';
+import { MetricsView } from './views/metrics.tsx';
 
 const COMPONENTS: Readonly<Record<View, () => JSX.Element>> = {
   cluster: ClusterView,

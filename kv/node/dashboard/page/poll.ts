@@ -1,6 +1,6 @@
 /** The client of the JSON API. It polls only while the browser tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionResponse } from '../answers.ts';
+import type { Action, ActionResponse } from '../api-types.ts';
 
 export interface Polled<T> {
   /** The last successful response. It is kept while later requests fail. */

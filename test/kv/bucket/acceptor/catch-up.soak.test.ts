@@ -10,7 +10,7 @@ import { localBucket, type BucketContext } from '../../../../kv/bucket/context.t
 import { kv } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { GenServer } from '../../../../supervisors/index.ts';
-import { mountDisk, skipWithoutMounts } from '../../../kit/machine.ts';
+import { mountDisk, skipWithoutMounts } from '../../../kit/privileged.ts';
 import { until } from '../../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
 

@@ -7,7 +7,13 @@ import fc from 'fast-check';
 import { AcceptorServer } from '../../../../kv/bucket/acceptor/acceptor-server.ts';
 import { settleDisputes, type NewestCells } from '../../../../kv/bucket/disputes.ts';
 import { Feed, Learner } from '../../../../kv/bucket/learner/learner.ts';
-import { isDisputed, Lister, PAGE_TIMEOUT_MS, readKeysPage, writeKeysPage } from '../../../../kv/bucket/listing.ts';
+import {
+  isDisputed,
+  Lister,
+  PAGE_TIMEOUT_MS,
+  readKeysPage,
+  writeKeysPage,
+} from '../../../../kv/bucket/listing-pages.ts';
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
 import { PrefixIndex, selectsOf, type Selector } from '../../../../kv/common/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
@@ -16,12 +22,12 @@ import { currentScheduler } from '../../../../kv/common/scheduler.ts';
 import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
-import { CONCURRENT_LISTINGS_MAX } from '../../../../kv/bucket/collect-keys.ts';
+import { CONCURRENT_LISTINGS_MAX } from '../../../../kv/bucket/list-keys.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { assertLinear8x } from '../../../supervisors/linear.ts';
 import { configOf } from '../../paxos/small-cluster.ts';
-import { LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
 import { SlowWorld } from '../../kit/slow-world.ts';
 
 /** Requests a part for every prefix before the first part is ready. Gathering one part takes `gatherMs`. */

@@ -19,7 +19,7 @@ import { fieldsOf } from '../../../../kv/storage/fields.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { nameAtom } from '../../../../runtime/term/atom.ts';
 import { tuple2 } from '../../../../runtime/term/tuple.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
 
 test('a member refuses requests that are addressed to another cluster, member or bucket', async () => {
   await withCluster(async (cluster) => {

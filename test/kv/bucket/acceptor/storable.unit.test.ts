@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { learnedTerm, readLearned, sharedLearnedTerm } from '../../../../kv/bucket/learner/feed-terms.ts';
+import { learnedTerm, readLearned, sharedLearnedTerm } from '../../../../kv/bucket/learner/feed-messages.ts';
 import { assertStorable, PROBE_KEY } from '../../../../kv/storage/storable.ts';
 import { decodeValue, encodeKey, encodeValue, VALUE_BYTES_MAX } from '../../../../kv/key.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';

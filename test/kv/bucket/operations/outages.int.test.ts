@@ -11,7 +11,7 @@ import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { resume, suspend } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { LONG_LEASE, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE, withCluster, type InProcessCluster } from '../../kit/in-process-cluster.ts';
 
 async function alone(cluster: InProcessCluster): Promise<Quorate> {
   const quorate = await cluster.start(1, { ...LONG_LEASE, clusterSize: 1 });

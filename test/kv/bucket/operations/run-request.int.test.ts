@@ -10,14 +10,14 @@ import { localBucket } from '../../../../kv/bucket/context.ts';
 import type { OperationRequest, Settled } from '../../../../kv/bucket/requests.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
-import { scheduler } from '../../../../runtime/node/default.ts';
+import { scheduler } from '../../../../runtime/node/default-scheduler.ts';
 import { Exit } from '../../../../runtime/term/exit-reason.ts';
 import { isPid } from '../../../../runtime/term/pid.ts';
 import { resume, suspend } from '../../../../supervisors/index.ts';
-import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
-import { assertResult } from '../../../kit/answers.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/in-process-cluster.ts';
+import { assertResult } from '../../../kit/results.ts';
 import { beforeTimer } from '../../../kit/wait.ts';
-import { boundTo, startCaller } from '../../kit/bound.ts';
+import { boundTo, startCaller } from '../../kit/bind-to-node.ts';
 
 function startThree(cluster: InProcessCluster): Promise<[Quorate, Quorate, Quorate]> {
   return cluster.startSettled(1, 2, 3) as Promise<[Quorate, Quorate, Quorate]>;

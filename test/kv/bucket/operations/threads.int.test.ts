@@ -9,7 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import { PaxosKV, startQuorate, withLock } from '../../../../kv/index.ts';
 import { holdFor } from '../../../fixtures/racing.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { boundTo, startCaller } from '../../kit/bound.ts';
+import { boundTo, startCaller } from '../../kit/bind-to-node.ts';
 
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 const dataDir = mkdtempSync(join(tmpdir(), 'quorate-'));

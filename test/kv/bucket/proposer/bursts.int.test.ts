@@ -4,7 +4,7 @@ import { mock as mocks, test } from 'node:test';
 import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
 import { LOCK_BUCKET } from '../../../../kv/coordination/service/messages.ts';
 import { Outbox } from '../../../../runtime/dist/outbox.ts';
-import { eventually, withCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster } from '../../kit/in-process-cluster.ts';
 
 const LONG_TIMEOUT = { timeoutMs: 60_000 };
 

@@ -15,8 +15,8 @@ import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { run } from '../../../../runtime/index.ts';
 import { until } from '../../../kit/wait.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
-import { kvOf } from '../../kit/bound.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
+import { kvOf } from '../../kit/bind-to-node.ts';
 
 const KEYS = Array.from({ length: 60 }, (_, i) => i);
 const LATENCY_MS = 20;

@@ -8,8 +8,8 @@ import { test, type TestContext } from 'node:test';
 import { kv, startQuorate, Versions, type Quorate, type StoreError } from '../../../../kv/index.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { eventually, withCluster } from '../../kit/cluster-inside.ts';
-import { kvOf } from '../../kit/bound.ts';
+import { eventually, withCluster } from '../../kit/in-process-cluster.ts';
+import { kvOf } from '../../kit/bind-to-node.ts';
 
 const add = (count: number | null): number => (count ?? 0) + 1;
 const times = <T>(length: number, one: () => Promise<T>): Promise<T[]> => Promise.all(Array.from({ length }, one));

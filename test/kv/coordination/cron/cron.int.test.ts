@@ -13,7 +13,7 @@ import {
 import { realEnv } from '../../../../runtime/env.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram } from '../../../kit/programs.ts';
-import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/in-process-cluster.ts';
 
 const EVERY_MS = 200;
 

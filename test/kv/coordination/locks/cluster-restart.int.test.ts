@@ -5,7 +5,7 @@ import { Cluster, kv, leader, Paxtor, withLock, type Hold, type Quorate } from '
 import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
 import { holding } from '../../kit/lock-requests.ts';
 import { forceReset, revertTo } from '../../kit/resets.ts';
 

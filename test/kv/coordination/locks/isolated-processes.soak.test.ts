@@ -15,7 +15,7 @@ import { LogRecorder } from '../../../kit/log.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
 import { waitsForEver } from '../../kit/busy-holder.ts';
-import { paxosKvOf } from '../../kit/bound.ts';
+import { paxosKvOf } from '../../kit/bind-to-node.ts';
 
 const RACING = new URL('../../../fixtures/racing.js', import.meta.url).href;
 const module = new URL('../../kit/busy-holder.js', import.meta.url).href;

@@ -8,7 +8,7 @@ import { isDown } from '../../../../runtime/index.ts';
 import { setTraceHooks, type TraceStep } from '../../../../runtime/process/tracing.ts';
 import { times } from '../../../kit/soak.ts';
 import { beforeTimer, until } from '../../../kit/wait.ts';
-import { settled, withCluster } from '../../kit/cluster-inside.ts';
+import { settled, withCluster } from '../../kit/in-process-cluster.ts';
 import { block, holding, never, request, sleep, TIMES } from '../../kit/lock-requests.ts';
 
 const { leaseMs, renewMs, validMs, stopMs } = TIMES;

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { locks, Paxtor, type Quorate, type WebLock } from '../../../../kv/index.ts';
-import { boundTo, startCaller } from '../../kit/bound.ts';
+import { boundTo, startCaller } from '../../kit/bind-to-node.ts';
 import { until } from '../../../kit/wait.ts';
-import { InProcessCluster } from '../../kit/cluster-inside.ts';
+import { InProcessCluster } from '../../kit/in-process-cluster.ts';
 
 type Locks = typeof locks;
 

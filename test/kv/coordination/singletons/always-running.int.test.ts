@@ -5,7 +5,7 @@ import { Paxtor, type Hold } from '../../../../kv/index.ts';
 import { Exit, isDown, type Pid, type Self } from '../../../../runtime/index.ts';
 import { GenServer, Next, Registry, Supervisor } from '../../../../supervisors/index.ts';
 import type { CallResult, ChildSpec, InitResult } from '../../../../supervisors/index.ts';
-import { eventually, settled } from '../../kit/cluster-inside.ts';
+import { eventually, settled } from '../../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
 import { lockSingleton } from './kit.ts';
 

@@ -13,7 +13,7 @@ import {
   Transition,
 } from '../../../../supervisors/index.ts';
 import { errorWith } from '../../../kit/errors.ts';
-import { InProcessCluster } from '../../kit/cluster-inside.ts';
+import { InProcessCluster } from '../../kit/in-process-cluster.ts';
 
 const cluster = new InProcessCluster();
 let node: Quorate;

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Paxtor } from '../../../../kv/index.ts';
 import { Exit, type Pid, type Self } from '../../../../runtime/index.ts';
 import { DynamicSupervisor, Supervisor, type ChildSpec } from '../../../../supervisors/index.ts';
-import { eventually } from '../../kit/cluster-inside.ts';
+import { eventually } from '../../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
 
 const { on } = new ThreeNodes();

@@ -7,7 +7,7 @@ import { DEPTH_MAX } from '../../../../runtime/term/sendable.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 import type { Call, CallResult, CastResult, From, InitResult, ViaName } from '../../../../supervisors/index.ts';
 import type { LogEntry } from '../../../kit/log.ts';
-import { eventually } from '../../kit/cluster-inside.ts';
+import { eventually } from '../../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
 
 const cluster = new ThreeNodes({ leaseMs: 2000 });

@@ -7,10 +7,10 @@ import type {
   ObservedActor,
   ProcessesResponse,
   TreesResponse,
-} from '../../../../kv/node/dashboard/answers.ts';
+} from '../../../../kv/node/dashboard/api-types.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startInstances } from '../external/store.ts';
-import { eventually, LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
+import { eventually, LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
 
 class Note extends Actor {
   state = { text: '' };

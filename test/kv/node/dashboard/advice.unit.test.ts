@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
-import type { NodeEvent, MemberState, ObservedNode, StoreStatus } from '../../../../kv/node/dashboard/answers.ts';
+import type { NodeEvent, MemberState, ObservedNode, StoreStatus } from '../../../../kv/node/dashboard/api-types.ts';
 
 function status(states: readonly MemberState[], more: Partial<StoreStatus> = {}): StoreStatus {
   const members = states.map((state, i) => ({ name: `n${i + 1}@h`, state }));

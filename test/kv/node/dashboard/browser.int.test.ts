@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { BrowserContext, Page } from 'playwright-core';
-import type { ClusterResponse } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse } from '../../../../kv/node/dashboard/api-types.ts';
 import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
-import { LONG_LEASE } from '../../kit/cluster-inside.ts';
+import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
 import { ClusterProgram, NodeProgram } from '../../kit/cluster-program.ts';
 import { enlarged, VIEWS } from './kit.ts';
 

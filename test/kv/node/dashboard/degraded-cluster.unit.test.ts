@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bucket, PaxosKV, startQuorate, type Quorate } from '../../../../kv/index.ts';
 import { adviceFor } from '../../../../kv/node/dashboard/advice.ts';
-import type { NodeReport } from '../../../../kv/node/dashboard/answers.ts';
-import { Collector } from '../../../../kv/node/dashboard/collect.ts';
+import type { NodeReport } from '../../../../kv/node/dashboard/api-types.ts';
+import { Collector } from '../../../../kv/node/dashboard/collector.ts';
 import { treesOf } from '../../../../kv/node/dashboard/trees.ts';
 import { Supervisor } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { until } from '../../../kit/wait.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
 import { createTestNode } from '../../../supervisors/kit.ts';
 import { reasonCodes } from '../../../kit/log.ts';
 

@@ -1,5 +1,5 @@
 /** The expected content of each view, and a fake cluster that is larger than a test can start. */
-import type { ClusterResponse, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, ObservedNode } from '../../../../kv/node/dashboard/api-types.ts';
 
 interface Shown {
   readonly view: string;

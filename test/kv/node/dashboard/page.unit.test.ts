@@ -1,13 +1,13 @@
 /** The dashboard's pure functions: formatting, rates, merged events, size estimates and the query cache. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterResponse, NodeEvent, NodeReport, ObservedNode } from '../../../../kv/node/dashboard/answers.ts';
-import { QueryCache } from '../../../../kv/node/dashboard/fresh.ts';
+import type { ClusterResponse, NodeEvent, NodeReport, ObservedNode } from '../../../../kv/node/dashboard/api-types.ts';
+import { QueryCache } from '../../../../kv/node/dashboard/query-cache.ts';
 import { sizeOf } from '../../../../kv/node/dashboard/size-of.ts';
 import { bytes, count, duration, millis, shortNames, when } from '../../../../kv/node/dashboard/page/format.ts';
 import { History, quantile } from '../../../../kv/node/dashboard/page/history.ts';
 import { linkTo, readRoute } from '../../../../kv/node/dashboard/page/route.ts';
-import { mergeEvents } from '../../../../kv/node/dashboard/page/tell.ts';
+import { mergeEvents } from '../../../../kv/node/dashboard/page/merge-events.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 
 test('numbers, sizes and times are formatted with their units', () => {

@@ -12,9 +12,9 @@ import type {
   ProcessesResponse,
   TreesResponse,
   CoordinationResponse,
-} from '../../../../kv/node/dashboard/answers.ts';
-import { Collector } from '../../../../kv/node/dashboard/collect.ts';
-import { EventLog } from '../../../../kv/node/dashboard/diary.ts';
+} from '../../../../kv/node/dashboard/api-types.ts';
+import { Collector } from '../../../../kv/node/dashboard/collector.ts';
+import { EventLog } from '../../../../kv/node/dashboard/event-log.ts';
 import { REPORTER } from '../../../../kv/node/dashboard/reporter.ts';
 import { sizeOf } from '../../../../kv/node/dashboard/size-of.ts';
 import type { Pid, Self } from '../../../../runtime/index.ts';
@@ -23,7 +23,7 @@ import { tuple2 } from '../../../../runtime/term/tuple.ts';
 import { GenServer, Next, Supervisor } from '../../../../supervisors/index.ts';
 import { callServer } from '../../../../supervisors/server/call.ts';
 import { retainedHeap } from '../../../kit/heap.ts';
-import { eventually, LONG_LEASE, withCluster } from '../../kit/cluster-inside.ts';
+import { eventually, LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
 
 type Ask = <T>(path: string) => Promise<T>;
 

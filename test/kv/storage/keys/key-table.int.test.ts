@@ -1,7 +1,7 @@
 /** Tests that a key table behaves like a Map, whether its entries are cached or packed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { gatherKeysPage } from '../../../../kv/bucket/listing.ts';
+import { gatherKeysPage } from '../../../../kv/bucket/listing-pages.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { EMPTY, makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries } from '../../../../kv/paxos/entries.ts';

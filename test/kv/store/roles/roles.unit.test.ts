@@ -6,7 +6,7 @@ import { PaxosKV } from '../../../../kv/index.ts';
 import { PaxosRoles, type InstanceStatus, type ServedAcceptor } from '../../../../kv/store/roles/index.ts';
 import { encodeTerm } from '../../../../runtime/codec/terms.ts';
 import { hasCode } from '../../../../runtime/errors.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
 
 const { accept, ballotOf, commit, phase1, phase2, prepare, runPaxos, startAcceptors, statusOf } = PaxosRoles;
 const X = 1;

@@ -7,7 +7,7 @@ import { kv, PaxosKV, startQuorate } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { EventQueue } from '../../../../kv/store/watch/event-queue.ts';
 import { shareRequest } from '../../../../kv/store/watch/shared-requests.ts';
-import { KeyTracker } from '../../../../kv/store/watch/tracks.ts';
+import { KeyTracker } from '../../../../kv/store/watch/key-tracker.ts';
 import { afterTurn, realEnv } from '../../../../runtime/env.ts';
 import { Next } from '../../../../supervisors/index.ts';
 import { freePort } from '../../../kit/ports.ts';

@@ -9,7 +9,7 @@ import { Exit } from '../../../../runtime/term/exit-reason.ts';
 import { float } from '../../../../runtime/term/opaque.ts';
 import { isPid, type Pid } from '../../../../runtime/term/pid.ts';
 import { tuple } from '../../../../runtime/term/tuple.ts';
-import { eventually, withCluster, type InProcessCluster } from '../../kit/cluster-inside.ts';
+import { eventually, withCluster, type InProcessCluster } from '../../kit/in-process-cluster.ts';
 
 type Watching = AsyncIterableIterator<WatchEvent, undefined>;
 

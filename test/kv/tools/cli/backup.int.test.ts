@@ -8,7 +8,7 @@ import { writeBackup } from '../../../../kv/tools/backup/file.ts';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { canonicalKey, realEnv, termToText } from '../../../../runtime/internal.ts';
 import { until } from '../../../kit/wait.ts';
-import { Machine, type RunningCommand } from './command.ts';
+import { Machine, type RunningCommand } from './machine.ts';
 
 interface TestCluster {
   readonly machine: Machine;

@@ -7,7 +7,7 @@ import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 import { until } from '../../../kit/wait.ts';
-import { Machine, type RunningCommand } from './command.ts';
+import { Machine, type RunningCommand } from './machine.ts';
 
 const SETTLED_MS = 120_000;
 const SHRINK_WAITS = /one of its members stops/;

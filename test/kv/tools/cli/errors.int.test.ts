@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import type { ExitName } from '../../../../kv/tools/cli/exit-codes.ts';
-import { nodeDirectory } from '../../../../kv/tools/cli/local-state.ts';
+import { nodeDirectory } from '../../../../kv/tools/cli/local-directories.ts';
 import { lockDirectory } from '../../../../kv/storage/directory-lock.ts';
 import { ourFlags } from '../../../../runtime/codec/flags.ts';
 import { withLength16 } from '../../../../runtime/dist/byte-fields.ts';
@@ -20,11 +20,11 @@ import { encodeChallenge, encodeStatus } from '../../../../runtime/dist/handshak
 import { realEnv } from '../../../../runtime/env.ts';
 import { LocalNode } from '../../../../runtime/index.ts';
 import { tcpTransport } from '../../../../runtime/transport/tcp.ts';
-import { skipWithoutMounts } from '../../../kit/machine.ts';
+import { skipWithoutMounts } from '../../../kit/privileged.ts';
 import { COMMAND } from '../../../kit/package.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../../../kit/certificates.ts';
-import type { Ended } from './command.ts';
+import type { Ended } from './machine.ts';
 
 function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, pattern: RegExp): void {
   const complaint = stderr.trim().split('\n').at(-1) ?? '';

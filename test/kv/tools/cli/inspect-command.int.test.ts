@@ -1,7 +1,7 @@
 /** `tree()`, `ps()` and `info(pid)` in the REPL of a node that runs as an OS process. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 test('tree(), ps() and info(pid) answer in the REPL of a node', async (context) => {
   const machine = await Machine.create(context);

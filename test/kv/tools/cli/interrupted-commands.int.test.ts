@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { beforeTimer } from '../../../kit/wait.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 const ALONE = ['node', '1', '--cluster-size', '1'];
 

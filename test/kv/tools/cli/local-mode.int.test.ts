@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import type { ClusterStatus } from '../../../../kv/index.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/api-types.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { startProgram } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 const APPLICATION = `
   import { cron, kv, startQuorate, withLock } from ${JSON.stringify(new URL('../../../../kv/index.js', import.meta.url))};

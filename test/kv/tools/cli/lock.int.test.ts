@@ -9,7 +9,7 @@ import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { isAlive, WHOLE_FILE, type Owner } from '../../../kit/programs.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
-import { Machine, type RunningCommand } from './command.ts';
+import { Machine, type RunningCommand } from './machine.ts';
 
 /** A lease that does not expire on a busy machine. */
 const LONG_LEASE = ['--lease', '20000'] as const;

@@ -1,7 +1,7 @@
 /** `quorate node`, with code that is passed by `--eval`, piped in, or typed into the REPL. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 test('code that is piped in is run, its result printed, and the node stops', async (context) => {
   const machine = await Machine.create(context);

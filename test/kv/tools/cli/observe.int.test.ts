@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/answers.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/api-types.ts';
 import { freePort } from '../../../kit/ports.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 test('observe shows the running nodes but not itself, exits with 0 on SIGINT, and reports a port in use', async (context) => {
   const machine = await Machine.create(context);

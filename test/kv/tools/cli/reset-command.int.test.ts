@@ -4,10 +4,10 @@ import { mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import { nodeDirectory } from '../../../../kv/tools/cli/local-state.ts';
+import { nodeDirectory } from '../../../../kv/tools/cli/local-directories.ts';
 import { inspectDataDirectory } from '../../../../kv/storage/data-directory.ts';
 import { COMMAND } from '../../../kit/package.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 const defaultDirectory = ({ directory }: Machine): string => join(directory, 'state', 'quorate');
 const directoryOf = (parent: string, number: number): string => nodeDirectory(parent, `n${number}@127.0.0.1`);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { until } from '../../../kit/wait.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 
 test('schedules are listed, run by hand, paused and resumed', async (context) => {
   const machine = await Machine.create(context);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from '../../../tooling/repository.ts';
-import { Machine } from './command.ts';
+import { Machine } from './machine.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 
 test('the tour passes every check, exits with 0 and leaves no files behind', async (context) => {

@@ -7,8 +7,8 @@ import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/inde
 import { observeMetrics, traceCalls } from '../../../../kv/tools/otel/index.ts';
 import { GenServer, Next, type CallResult, type From } from '../../../../supervisors/index.ts';
 import { collectSpans, inSpan, linesOf, summarizeSpan } from '../../../kit/spans.ts';
-import { withCluster } from '../../kit/cluster-inside.ts';
-import { paxosKvOf } from '../../kit/bound.ts';
+import { withCluster } from '../../kit/in-process-cluster.ts';
+import { paxosKvOf } from '../../kit/bind-to-node.ts';
 
 class Echo extends GenServer {
   override handleCall(request: unknown, _from: From, state: unknown): CallResult<unknown, unknown> {

@@ -1,11 +1,11 @@
 /** The actors view: durable actors with their node, state and timers, and the details of the selected actor. */
 import type { JSX } from 'preact';
-import type { ActorsResponse, ObservedActor } from '../../answers.ts';
+import type { ActorsResponse, ObservedActor } from '../../api-types.ts';
 import { bytes, count, duration } from '../format.ts';
-import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../components.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
+import { useDashboard } from '../context.ts';
 
 const ACTORS_MS = 3000;
 const ACTOR_MS = 2000;

@@ -1,14 +1,14 @@
 /** The cluster view: current problems, connections, recent events, the main metrics and the list of nodes. */
 import type { JSX } from 'preact';
-import type { Advice, ObservedNode } from '../../answers.ts';
+import type { Advice, ObservedNode } from '../../api-types.ts';
 import { Spark, SPARK_MAX } from '../chart.tsx';
 import { bytes, clock, count, duration, millis, moment } from '../format.ts';
 import type { Sample } from '../history.ts';
-import { Topology } from '../map.tsx';
-import { Card, Command, Empty, NodeLink, Pill, Table } from '../parts.tsx';
+import { Topology } from '../topology.tsx';
+import { Card, Command, Empty, NodeLink, Pill, Table } from '../components.tsx';
 import { linkTo } from '../route.ts';
-import { roleOf, useDashboard } from '../seen.ts';
-import { mergeEvents, type MergedEvent } from '../tell.ts';
+import { roleOf, useDashboard } from '../context.ts';
+import { mergeEvents, type MergedEvent } from '../merge-events.ts';
 
 const EVENTS_MAX = 40;
 

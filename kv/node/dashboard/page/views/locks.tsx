@@ -1,10 +1,10 @@
 /** The locks view: the holders, fencing tokens and waiters of each lock. */
 import type { JSX } from 'preact';
-import type { Holder, ObservedLock } from '../../answers.ts';
+import type { Holder, ObservedLock } from '../../api-types.ts';
 import { duration } from '../format.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table, Unavailable } from '../parts.tsx';
+import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table, Unavailable } from '../components.tsx';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
+import { useDashboard } from '../context.ts';
 
 export function LocksView(): JSX.Element {
   const { work, chosen } = useDashboard();

@@ -2,12 +2,12 @@
  * The processes view: the processes with the longest mailboxes or the most memory, and the details of the selected one.
  */
 import type { JSX } from 'preact';
-import type { ObservedProcess, ProcessResponse, ProcessesResponse } from '../../answers.ts';
+import type { ObservedProcess, ProcessResponse, ProcessesResponse } from '../../api-types.ts';
 import { bytes, count } from '../format.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table } from '../components.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
+import { useDashboard } from '../context.ts';
 
 const PROCESSES_MS = 2500;
 const PROCESS_MS = 1500;

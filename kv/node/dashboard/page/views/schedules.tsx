@@ -1,10 +1,20 @@
 /** The schedules view: the next run, the current run and the recent outcomes of each schedule. */
 import type { JSX } from 'preact';
-import type { ObservedSchedule, ObservedTick } from '../../answers.ts';
+import type { ObservedSchedule, ObservedTick } from '../../api-types.ts';
 import { duration, millis, moment, when } from '../format.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Pill, Table, Unavailable } from '../parts.tsx';
+import {
+  Card,
+  TruncationNote,
+  ActionButton,
+  Empty,
+  Filter,
+  NodeLink,
+  Pill,
+  Table,
+  Unavailable,
+} from '../components.tsx';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
+import { useDashboard } from '../context.ts';
 
 const PAST_MAX = 20;
 

@@ -1,8 +1,8 @@
 /** The singletons view: the node of each singleton, and the leader of each election with its value. */
 import type { JSX } from 'preact';
-import type { CoordinationResponse } from '../../answers.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, Table, Unavailable } from '../parts.tsx';
-import { useDashboard } from '../seen.ts';
+import type { CoordinationResponse } from '../../api-types.ts';
+import { Card, TruncationNote, ActionButton, Empty, Filter, Table, Unavailable } from '../components.tsx';
+import { useDashboard } from '../context.ts';
 import { Holders, sinceText, Token } from './locks.tsx';
 
 export function SingletonsView(): JSX.Element {

@@ -1,11 +1,11 @@
 /** The store view: the buckets, the keys of one bucket, and the value, lifetimes and replicas of the selected key. */
 import type { JSX } from 'preact';
-import type { KeyResponse, KeysResponse, StoreStatus } from '../../answers.ts';
+import type { KeyResponse, KeysResponse, StoreStatus } from '../../api-types.ts';
 import { bytes, count, duration } from '../format.ts';
-import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../parts.tsx';
+import { Card, TruncationNote, Empty, Filter, NodeLink, Table } from '../components.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
+import { useDashboard } from '../context.ts';
 
 const DEFAULT_BUCKET = 'PaxosKV';
 /** This bucket is hidden, because locks, singletons, actors and schedules have their own views. */

@@ -1,12 +1,12 @@
 /** The supervision view: the supervision trees of each node, and recent crashes. */
 import type { JSX } from 'preact';
-import type { Branch, NodeEvent, ObservedNode, TreesResponse } from '../../answers.ts';
+import type { Branch, NodeEvent, ObservedNode, TreesResponse } from '../../api-types.ts';
 import { count, duration } from '../format.ts';
-import { Card, Empty, NodeLink } from '../parts.tsx';
+import { Card, Empty, NodeLink } from '../components.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
-import { useDashboard } from '../seen.ts';
-import { mergeEvents } from '../tell.ts';
+import { useDashboard } from '../context.ts';
+import { mergeEvents } from '../merge-events.ts';
 
 const TREES_MS = 3000;
 const CRASHES_MAX = 20;

@@ -1,0 +1,113 @@
+/**
+ * The recent events of a node: crashes, supervisor reports, stalls, connection changes and log lines. The log is kept
+ * even while no dashboard is open, because an operator usually opens the dashboard after an incident.
+ */
+import {
+  crashChannel,
+  longScheduleChannel,
+  supervisorChannel,
+  type CrashReport,
+  type LocalNode,
+  type LongScheduleReport,
+  type Pid,
+  type SupervisorReport,
+} from '../../../runtime/index.ts';
+import { explainReason, subscribe } from '../../../runtime/internal.ts';
+import type { NodeEvent } from './api-types.ts';
+import { describeName } from './key-ids.ts';
+
+const EVENTS_MAX = 100;
+const TEXT_MAX = 300;
+const STACK_MAX = 6;
+/** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
+const CLI_NODE = /^quorate-.+-\d+-[\da-f]+@/;
+
+type NewEvent = Pick<NodeEvent, 'kind' | 'subject' | 'text'> & Partial<NodeEvent>;
+
+export class EventLog {
+  readonly #events: NodeEvent[] = [];
+  readonly #node: LocalNode;
+  readonly #now: () => number;
+  #number = 0;
+
+  constructor(node: LocalNode, now: () => number) {
+    this.#node = node;
+    this.#now = now;
+  }
+
+  /** The oldest event comes first. */
+  get events(): readonly NodeEvent[] {
+    return this.#events;
+  }
+
+  add({ text, subject, ...line }: NewEvent): void {
+    this.#number += 1;
+    const blank = { isError: false, stack: [], supervisor: null, child: null, durationMs: null };
+    const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
+    // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
+    this.#events.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
+    if (this.#events.length > EVENTS_MAX) this.#events.shift();
+  }
+
+  /** Records events until the returned function is called. */
+  start(): () => void {
+    const stops = [
+      subscribe(crashChannel, (report) => this.#onCrash(report)),
+      subscribe(supervisorChannel, (report) => this.#onSupervisor(report)),
+      subscribe(longScheduleChannel, (report) => this.#onStall(report)),
+    ];
+    const onUp = (node: string): void => {
+      if (!CLI_NODE.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
+    };
+    const onDown = (node: string, reason: string): void => {
+      if (!CLI_NODE.test(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
+    };
+    this.#node.on('nodeup', onUp).on('nodedown', onDown);
+    return () => {
+      for (const stop of stops) stop();
+      this.#node.off('nodeup', onUp).off('nodedown', onDown);
+    };
+  }
+
+  /** The diagnostics channels are shared by all nodes of an OS process, so reports of other nodes must be ignored. */
+  #isOwn({ nodeAtom: node, creation }: Pid): boolean {
+    return node === this.#node.nodeAtom && creation === this.#node.creation;
+  }
+
+  #onCrash({ pid, registeredName, initialCall, reason, stack }: CrashReport): void {
+    if (!this.#isOwn(pid)) return;
+    const subject = registeredName?.name ?? initialCall;
+    this.add({
+      kind: 'crash',
+      subject,
+      text: explainReason(reason).text,
+      stack: stack.slice(0, STACK_MAX),
+      isError: true,
+    });
+  }
+
+  #onSupervisor({ supervisor, registeredName, context, reason, child }: SupervisorReport): void {
+    if (!this.#isOwn(supervisor)) return;
+    this.add({
+      kind: 'child',
+      subject: registeredName?.name ?? supervisor.toString(),
+      text: `${CONTEXT_TEXT[context]}: ${explainReason(reason).text}`,
+      isError: context !== 'child_terminated',
+      supervisor: supervisor.toString(),
+      child: describeName(child.id),
+    });
+  }
+
+  #onStall({ node, thread, durationMs, ended }: LongScheduleReport): void {
+    if (node !== this.#node.name) return;
+    const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
+    this.add({ kind: 'stall', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
+  }
+}
+
+const CONTEXT_TEXT: Readonly<Record<SupervisorReport['context'], string>> = {
+  child_terminated: 'exited',
+  start_error: 'failed to start',
+  shutdown: 'exceeded the restart limit',
+  shutdown_error: 'failed to shut down',
+};
