@@ -49,6 +49,10 @@ export class UnreliableRegisters implements Registers {
   }
 
   async change(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
+    // Leases are ordered by their first request. A delayed write of a killed lock server can take effect after its
+    // successor has created a lease, and must not count as the node's newest lease.
+    const { leases } = this.#world.backend;
+    if (key.startsWith(LEASE_PREFIX) && !leases.has(key)) leases.set(key, { owner: this.#life, isExpired: false });
     await this.#delay();
     if (this.#shouldInject(0.3)) throw this.#error('not-applied');
     if (this.#shouldInject(1)) {
@@ -85,11 +89,10 @@ export class UnreliableRegisters implements Registers {
 
   /** Other nodes remember that a lease has expired, so its register must never exist again. */
   async #apply(key: string, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
-    if (!key.startsWith(LEASE_PREFIX)) return this.#inner.change(key, change, options);
     const { leases, renewedMs, onExpired } = this.#world.backend;
-    const lease = leases.get(key) ?? { owner: this.#life, isExpired: false };
+    const lease = leases.get(key);
+    if (lease === undefined) return this.#inner.change(key, change, options);
     const wasExpired = lease.isExpired;
-    leases.set(key, lease);
     const result = await this.#inner.change(key, change, options);
     if (result.current !== null) {
       if (result.isWritten) renewedMs.set(this.#life, this.#world.nowMs);
