@@ -21,8 +21,9 @@ export function recordParent(parent: object | undefined, supervisor: object): vo
 
 /** Calls `onOrphans` with the children that this process, or any supervisor below it, leaves behind. */
 export function watchOrphans(process: object, onOrphans: OrphanListener): void {
-  const ancestry = ancestries.get(process) ?? { above: undefined };
-  ancestries.set(process, Object.assign(ancestry, { heir: onOrphans }));
+  const ancestry: Ancestry = ancestries.get(process) ?? { above: undefined };
+  ancestry.onOrphans = onOrphans;
+  ancestries.set(process, ancestry);
 }
 
 export function reportOrphans(supervisor: object, children: () => readonly Pid[]): void {
