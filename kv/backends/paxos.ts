@@ -35,7 +35,10 @@ const HINTS_MAX = 10_000;
 /** The result of a change function, or the error that it threw inside the proposer's step. */
 export type Applied = ChangeResult | { readonly error: unknown };
 
-/** `runOnLocalProposer` resolves to null while the proposer restarts, which must differ from a register that does not exist. */
+/**
+ * `runOnLocalProposer` resolves to null while the proposer restarts, which must differ from a register that does not
+ * exist.
+ */
 const asRead = plainStyle((outcome) => ({ found: outcome.kind === 'ok' ? registerOf(outcome.cell) : null }));
 const asApplied = plainStyle(({ result }) => result as Applied);
 

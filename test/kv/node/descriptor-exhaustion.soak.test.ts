@@ -25,8 +25,8 @@ const prelude = async (): Promise<string> => `
 
 test('polling for new network addresses does not throw without file descriptors', async (t) => {
   const program = `${await prelude()}
-    import { doorHosts } from '${new URL('../../../runtime/node/reachability.js', import.meta.url).href}';
-    await withoutDescriptors(() => doorHosts('a@host', '0.0.0.0')[0]);
+    import { epmdProxyHosts } from '${new URL('../../../runtime/node/reachability.js', import.meta.url).href}';
+    await withoutDescriptors(() => epmdProxyHosts('a@host', '0.0.0.0')[0]);
   `;
   assert.equal(await runWithFewDescriptors(t, program), 'host\n');
 });

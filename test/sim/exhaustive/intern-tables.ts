@@ -53,7 +53,7 @@ export class InternTables {
   }
 
   reply(message: RegisterReply): number {
-    const normalized = { from: 0, clock: 0, ...(message.kind === 'nack' ? { promised: ZERO, floor: ZERO } : {}) };
+    const normalized = { from: 0, clock: 0, ...(message.kind === 'nack' ? { promised: ZERO, lowWater: ZERO } : {}) };
     return this.replies.id(replyText(message), () => ({ ...message, ...normalized }));
   }
 
@@ -93,7 +93,7 @@ export function replyText(m: RegisterReply): string {
   const head = `${m.kind} ${ballotText(m.ballot)} e${m.epoch}`;
   if (m.kind !== 'promise' && m.kind !== 'state') return head;
   const held = `${head} holding ${m.fast ? 'fast ' : ''}${ballotText(m.acceptedAt)} ${cellText(m.cell)}`;
-  const marks = `${m.chosen ? ' chosen' : ''} acceptedEpoch ${m.acceptedEpoch} floorBefore ${ballotText(m.lowWaterBefore)}`;
+  const marks = `${m.chosen ? ' chosen' : ''} acceptedEpoch ${m.acceptedEpoch} lowWaterBefore ${ballotText(m.lowWaterBefore)}`;
   if (m.kind === 'state') return `${held}${marks}`;
   return `${held}${marks}${m.seen === null ? '' : ` seen ${ballotText(m.seen)}`}`;
 }

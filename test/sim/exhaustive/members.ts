@@ -191,7 +191,7 @@ function entryText(entry: Entry | undefined): string {
   if (entry === undefined) return 'unknown';
   const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, lowWaterBefore: fl, seen } = entry;
   const held = `${fast ? 'fast ' : ''}${ballotText(ab)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
-  return `promised ${ballotText(p)} accepted ${held} acceptedEpoch ${ae} floorBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
+  return `promised ${ballotText(p)} accepted ${held} acceptedEpoch ${ae} lowWaterBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
 }
 
 /** Checks that a step has kept the invariants of one acceptor, and returns the violation or null. */
