@@ -128,10 +128,10 @@ async function followLearner(self: Self, plan: WatchPlan, listener: HintListener
     for (;;) {
       const message = await self.receive({ timeoutMs: CHECK_MS, otherwise: null });
       if (message === null ? (await subscription.checkSource()) === 'lost' : subscription.source?.isEnd(message)) break;
-      const { source: feeder } = subscription;
-      if (!isLearnedTerm(message) || feeder?.id !== message[1]) continue;
+      const { source } = subscription;
+      if (!isLearnedTerm(message) || source?.id !== message[1]) continue;
       const { list, count } = readLearned(message[2], selects);
-      self.send(feeder.to, ackTerm(self.pid, feeder.id, count));
+      self.send(source.to, ackTerm(self.pid, source.id, count));
       for (const fed of list) {
         if (fed.kind === 'gap') listener(null);
         else if (fed.cell !== null) listener(new CellHint(fed.key, fed.cell));

@@ -147,7 +147,7 @@ class StoreClient {
   async #loop(self: Self): Promise<void> {
     this.#self = self;
     markInternal(self);
-    innerOf(self).duty = 'servant';
+    innerOf(self).duty = 'service';
     self.signal.addEventListener('abort', () => this.#close());
     const isGone = isDown(self.monitor(this.proposer));
     this.#flush();

@@ -164,9 +164,9 @@ function bytesOf(selector: Selector | null): number {
 }
 
 /** A cell without its value, lifetime and older history. The fields are listed because spreads are slow on Node 20. */
-export function withoutValue({ live, once, created, history, historyCut, fencing: guard }: Cell): Cell {
+export function withoutValue({ live, once, created, history, historyCut, fencing }: Cell): Cell {
   const head = { live, once, value: null, created, bind: null, history: history.slice(0, 1), historyCut };
-  return guard === undefined ? head : { ...head, fencing: guard };
+  return fencing === undefined ? head : { ...head, fencing };
 }
 
 /**

@@ -83,7 +83,7 @@ function startListener(scheduler: Scheduler): Self {
     markInternal(self);
     for (;;) await self.receive();
   });
-  made.duty = 'servant';
+  made.duty = 'service';
   scheduler.begin(made);
   listeners.set(scheduler, made);
   return made;

@@ -290,14 +290,14 @@ function lookUp<T>(key: unknown, options: GetOptions<T>, pick: (cell: Cell) => F
   const encoded = encodeKey(key);
   if (!encoded.ok) return Promise.resolve(encoded);
   const { bucket, timeoutMs } = read.value;
-  const answer = (outcome: Done): GetResult<T> => {
+  const onSuccess = (outcome: Done): GetResult<T> => {
     const cell = outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null;
     const picked = cell === null ? null : pick(cell);
     if (picked !== null) return picked;
     return 'default' in options ? found(options.default as T, null) : NOT_FOUND;
   };
   return runRequest(bucket, { kind: 'get', key: encoded.value, timeoutMs }, options, {
-    onSuccess: answer,
+    onSuccess,
     onError: toFailed,
   });
 }

@@ -134,7 +134,7 @@ const AFTER_END_MS = 5000;
 
 function endWithProcesses(scheduler: Scheduler, stopped: AbortController): void {
   const isEmpty = (): boolean => {
-    for (const { duty } of scheduler.processes()) if (duty !== 'servant') return false;
+    for (const { duty } of scheduler.processes()) if (duty !== 'service') return false;
     return true;
   };
   const isIdle = (): boolean => scheduler.spawner.isIdle && isEmpty();

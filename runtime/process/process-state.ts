@@ -73,10 +73,10 @@ export function callsTo(server: ProcessState): LocalCall[] {
 /**
  * Marks a process that works for other code:
  *
- * - `servant`: the process serves the other processes of its thread, and does not keep an isolated thread alive.
+ * - `service`: the process serves the other processes of its thread, and does not keep an isolated thread alive.
  * - A pid: the process performs one operation for that sender, which may be code outside any process.
  */
-export type Duty = 'servant' | Pid;
+export type Duty = 'service' | Pid;
 
 const alreadyStarted: ProcessFunction = () => undefined;
 

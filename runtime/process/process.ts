@@ -80,7 +80,7 @@ export class Process extends ProcessState implements InnerSelf {
 
   /** @internal */
   get sender(): Pid {
-    return this.duty === null || this.duty === 'servant' ? this.pid : this.duty;
+    return this.duty === null || this.duty === 'service' ? this.pid : this.duty;
   }
 
   /** Like `send`, but copies only the last element of the tuple. See `Scheduler.sendEnvelope`. @internal */

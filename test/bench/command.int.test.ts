@@ -113,9 +113,9 @@ test('an unknown case is an error that names the known ones', async () => {
 });
 
 test('--compare shows each ratio of the earlier report next to the new one', { skip: unlessSoak }, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-test-'));
+  const directory = await mkdtemp(join(tmpdir(), 'quorate-bench-test-'));
   try {
-    const file = join(folder, 'before.json');
+    const file = join(directory, 'before.json');
     const before = await runBench('codec', '--smoke', '--json');
     await writeFile(file, before.stdout);
     const { stdout, code } = await runBench('codec', '--smoke', '--compare', file);
@@ -126,6 +126,6 @@ test('--compare shows each ratio of the earlier report next to the new one', { s
     assert.equal(refused.code, 1);
     assert.match(refused.stderr, /before.json is not a report of --json/);
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 });

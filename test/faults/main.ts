@@ -7,7 +7,7 @@ import { parseOptions, replayCommand, usage, UsageError, type FaultsOptions } fr
 import { run, type RunReport } from './run.ts';
 
 function describe(report: RunReport, options: FaultsOptions): string {
-  const { operations, faults, failures, violations, problems: troubles } = report;
+  const { operations, faults, failures, violations, problems } = report;
   const list = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
       .map(([name, count]) => `${count} ${name}`)
@@ -18,7 +18,7 @@ function describe(report: RunReport, options: FaultsOptions): string {
     `${operations.keys} keys, at most ${operations.mostOnOneKey} operations per key; longest time without any answer ${report.longestGapMs} ms`,
     `median and maximum time without any answer, by kind of fault: ${describeGaps(report)}`,
     ...violations.map(({ key, what, about }) => `VIOLATION of ${key}: ${what}: ${about}`),
-    ...troubles.map((trouble) => `PROBLEM: ${trouble}`),
+    ...problems.map((problem) => `PROBLEM: ${problem}`),
     isGood(report) ? 'linearizable; nothing lost, nothing applied twice' : 'FAILED',
     `to repeat: ${replayCommand(options)}`,
   ].join('\n');
@@ -29,8 +29,8 @@ function describeGaps({ gapsMs }: RunReport): string {
   return texts.join(', ') || 'none';
 }
 
-function isGood({ violations, problems: troubles }: RunReport): boolean {
-  return violations.length === 0 && troubles.length === 0;
+function isGood({ violations, problems }: RunReport): boolean {
+  return violations.length === 0 && problems.length === 0;
 }
 
 async function main(): Promise<number> {

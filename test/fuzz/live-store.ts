@@ -204,7 +204,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     historyCut: ZERO,
   };
   const bound = { ...cell, bind: { pid: peer, node: PEER, key: { key: key.value, created: b }, until: 2e12, life: b } };
-  const seal = recipientIdOf(config.cluster, BUCKET, acceptor.me);
+  const recipientId = recipientIdOf(config.cluster, BUCKET, acceptor.me);
   const about = { epoch: b.epoch, key: key.value, ballot: b };
   const requests: RegisterRequest[] = [
     { kind: 'prepare', ...about, fast: null },
@@ -224,7 +224,7 @@ function samplesFor({ node }: Quorate): unknown[] {
     ...requests.map((one) =>
       requestTerm(
         peer,
-        { recipientId: seal, nonce: 1 },
+        { recipientId, nonce: 1 },
         b.epoch,
         b.proposer,
         fieldsOf((writer) => pushRequest(writer, one)),

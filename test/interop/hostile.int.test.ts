@@ -202,7 +202,7 @@ test('floods of atoms and monitors use bounded memory and do not affect other pe
 test('a peer that does not read blocks only the processes that send to it', options, async (t) => {
   const world = await start(t);
   const before = residentBytes(world.pid);
-  const stalled = await RawNode.connect(t, world.port, 'deaf@h');
+  const stalled = await RawNode.connect(t, world.port, 'stalled@h');
   const agent = (await stalled.ask(atom('spawn_child'))) as never;
   stalled.attacker.socket.pause();
   // The message is small enough to fit in one fragment.

@@ -220,9 +220,9 @@ export class SimulatedNode {
 
   eraseSoon(key: Key, life: Ballot): void {
     const { schedule, cores } = this.#world;
-    const { config, memberIndex: place } = this.member.acceptor;
+    const { config, memberIndex } = this.member.acceptor;
     if (config === null) return;
-    schedule.after(cores.eraseDelayMs(config, place, key, this.random.unit()), () => {
+    schedule.after(cores.eraseDelayMs(config, memberIndex, key, this.random.unit()), () => {
       const cell = this.member.acceptor.keys.get(key)?.cell;
       if (!this.isUp || cell === undefined || cell === null || !cell.live || !sameBallot(cell.created, life)) return;
       this.#world.onErase(key, (cell.value as readonly number[])[0] as number);

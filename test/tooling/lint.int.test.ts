@@ -19,26 +19,26 @@ interface Finding {
 
 /** Lints all files in one run, because startup dominates the linter's time. */
 function lint(files: Files): readonly Finding[] {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-lint-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-lint-'));
   try {
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'));
     const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], noEmit: true };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['**/*.ts'] }));
-    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['**/*.ts'] }));
+    writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
     for (const [path, text] of Object.entries(files)) {
-      mkdirSync(dirname(join(folder, path)), { recursive: true });
-      writeFileSync(join(folder, path), text);
+      mkdirSync(dirname(join(directory, path)), { recursive: true });
+      writeFileSync(join(directory, path), text);
     }
     const linter = join(repositoryRoot, 'node_modules', 'oxlint', 'bin', 'oxlint');
     const config = join(repositoryRoot, 'test', 'tooling', 'oxlint.json');
     const args = [linter, '-c', config, '--type-aware', '--format=json', ...Object.keys(files)];
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: directory, encoding: 'utf8' });
     assert.match(stdout, /"diagnostics"/, `the linter did not work: ${stderr}${stdout}`);
     const { diagnostics } = JSON.parse(stdout) as { diagnostics: Finding[] };
     assert.equal(status === 0, diagnostics.length === 0, 'a finding makes the linter fail');
     return diagnostics;
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -24,16 +24,16 @@ const files = {
 };
 
 function check(changedManifest: object, changedFiles: Readonly<Record<string, string>> = {}, smoke?: Smoke): void {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-sample-'));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-sample-'));
   try {
     const texts = { 'package.json': JSON.stringify({ ...manifest, ...changedManifest }), ...files, ...changedFiles };
     for (const [path, text] of Object.entries(texts)) {
-      mkdirSync(dirname(join(folder, path)), { recursive: true });
-      writeFileSync(join(folder, path), text);
+      mkdirSync(dirname(join(directory, path)), { recursive: true });
+      writeFileSync(join(directory, path), text);
     }
-    checkPackage(folder, smoke);
+    checkPackage(directory, smoke);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

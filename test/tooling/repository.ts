@@ -13,7 +13,7 @@ export const repositoryRoot: string = join(dirname(fileURLToPath(import.meta.url
 export const JOINED = 'dist_';
 
 /** These are paths from the root, so `runtime/dist` is not skipped. */
-const SKIPPED_FOLDERS = new Set([
+const SKIPPED_DIRECTORIES = new Set([
   'node_modules',
   'dist',
   'coverage',
@@ -29,11 +29,11 @@ export interface RepositoryText {
   readonly text: string;
 }
 
-export function readRepositoryTexts(folder = ''): RepositoryText[] {
-  return readdirSync(join(repositoryRoot, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
+export function readRepositoryTexts(directory = ''): RepositoryText[] {
+  return readdirSync(join(repositoryRoot, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
     if (entry.isDirectory())
-      return SKIPPED_FOLDERS.has(path) || path.startsWith(JOINED) ? [] : readRepositoryTexts(path);
+      return SKIPPED_DIRECTORIES.has(path) || path.startsWith(JOINED) ? [] : readRepositoryTexts(path);
     if (!entry.isFile() || !TEXT_NAME.test(entry.name)) return [];
     return [{ path, text: readFileSync(join(repositoryRoot, path), 'utf8') }];
   });

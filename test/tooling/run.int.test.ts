@@ -25,11 +25,11 @@ for (const pattern of [['--test-name-pattern=one sitting'], ['--test-name-patter
 }
 
 test('a cleanup hook that throws does not leak an OS process or hang the test file', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-hooks-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-hooks-'));
+  t.after(() => rmSync(directory, { recursive: true }));
   const kit = join(repositoryRoot, 'dist', 'test', 'kit', 'programs.js');
   writeFileSync(
-    join(folder, 'throws.mjs'),
+    join(directory, 'throws.mjs'),
     `import { test } from 'node:test';
      import { startProgram } from '${kit}';
      test('throws', async (t) => {
@@ -39,7 +39,7 @@ test('a cleanup hook that throws does not leak an OS process or hang the test fi
        console.log('program', program.child.pid, 'started', (await program.printed(/\\d+/))[0]);
      });`,
   );
-  const { status, stdout } = runNode(join(folder, 'throws.mjs'));
+  const { status, stdout } = runNode(join(directory, 'throws.mjs'));
   assert.equal(status, 1, stdout);
   assert.match(stdout, /on purpose/);
   const [, pid, left] = /program (\d+) started (\d+)/.exec(stdout) ?? [];

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { stageRepository } from './package-check.ts';
 import { repositoryRoot } from './repository.ts';
 
-const folder = await stageRepository(process.argv[2] as string);
-const dist = join(folder, 'dist');
+const directory = await stageRepository(process.argv[2] as string);
+const dist = join(directory, 'dist');
 for (const programs of ['examples', 'test/deployments', 'test/fixtures', 'test/kv/kit']) {
   cpSync(join(repositoryRoot, 'dist', programs), join(dist, programs), { recursive: true });
 }
@@ -17,4 +17,4 @@ for (const entry of ['runtime', 'supervisors', 'kv']) {
   mkdirSync(join(dist, entry));
   writeFileSync(join(dist, entry, 'index.js'), `export * from '../package/${entry}/index.js';\n`);
 }
-symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'));
+symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'));

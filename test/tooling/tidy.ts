@@ -39,8 +39,8 @@ const LAYERS: Readonly<Record<string, string>> = {
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
     Object.entries(LAYERS).flatMap(([layer, names]) => {
-      const folders = names.split(' ').map((name) => `${layer}/${name}`);
-      return folders.map((folder, i) => [folder, folders.slice(0, i)]);
+      const directories = names.split(' ').map((name) => `${layer}/${name}`);
+      return directories.map((directory, i) => [directory, directories.slice(0, i)]);
     }),
   ),
   // These directories have stricter rules than their position implies.

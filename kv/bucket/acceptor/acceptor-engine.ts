@@ -110,8 +110,8 @@ export class AcceptorEngine implements LocalAcceptor {
       this.#shared.proposer?.onPeerRequest(message);
     };
     return this.#replies.answer(batch, take, (bytes) => {
-      const { memberIndex: place, epoch, clock } = this.core;
-      const term = replyTerm(batch.nonce, place, epoch, clock, bytes);
+      const { memberIndex, epoch, clock } = this.core;
+      const term = replyTerm(batch.nonce, memberIndex, epoch, clock, bytes);
       this.#whenSynced(() => this.#self.send(batch.from, term));
     });
   }

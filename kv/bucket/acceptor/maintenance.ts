@@ -106,8 +106,8 @@ export class Maintenance implements LocalMaintenance {
   eraseSoon(key: Key, life: Ballot): void {
     if (this.willErase(key)) return;
     const delayMs = this.#rankDelayMs(key);
-    const { config, memberIndex: place } = this.#acceptor;
-    const staggerMs = config === null ? 0 : rankOf(config, place, key) * this.#pending.size * STAGGER_MS_PER_TASK;
+    const { config, memberIndex } = this.#acceptor;
+    const staggerMs = config === null ? 0 : rankOf(config, memberIndex, key) * this.#pending.size * STAGGER_MS_PER_TASK;
     this.#schedule({ kind: 'erase', key, life }, delayMs + staggerMs);
   }
 
@@ -149,8 +149,8 @@ export class Maintenance implements LocalMaintenance {
   }
 
   #rankDelayMs(key: Key): number {
-    const { config, memberIndex: place } = this.#acceptor;
-    return config === null ? 0 : eraseDelayMs(config, place, key, this.#shared.env.random());
+    const { config, memberIndex } = this.#acceptor;
+    return config === null ? 0 : eraseDelayMs(config, memberIndex, key, this.#shared.env.random());
   }
 
   #pendingMapOf({ kind }: Task): Map<Key, Task> {

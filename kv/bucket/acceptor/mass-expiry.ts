@@ -102,8 +102,8 @@ export class MassExpiry {
   *#walk(keys: BoundKeys): Generator<number, void> {
     for (let rank = 0; rank <= (this.#core.config?.members.length ?? 0); rank++) {
       for (const key of keys.keys(rank % 2 === 1)) {
-        const { config, memberIndex: place } = this.#core;
-        const isDue = config === null || rankOf(config, place, key) <= rank;
+        const { config, memberIndex } = this.#core;
+        const isDue = config === null || rankOf(config, memberIndex, key) <= rank;
         const life = isDue ? keys.get(key) : undefined;
         const entry = life === undefined ? undefined : this.#core.keys.get(key);
         if (life !== undefined && this.#recordObservation(key)) this.#eraser.eraseNow(key, life);

@@ -133,9 +133,9 @@ function finish<T>(
   outcome: Finished,
   bucket: string,
   options: CommonOptions,
-  { onSuccess: answer, onError: refuse }: ResultStyle<T>,
+  { onSuccess, onError }: ResultStyle<T>,
 ): T {
-  return isDone(outcome) ? answer(outcome) : refuse(failureOf(outcome, bucket), options.noQuorum === 'fail');
+  return isDone(outcome) ? onSuccess(outcome) : onError(failureOf(outcome, bucket), options.noQuorum === 'fail');
 }
 
 /** An outcome that the proposer itself reported. */
@@ -154,13 +154,13 @@ async function throwProposerLost(at: Scheduler, bucket: string): Promise<never> 
 /** Passes a `StoreError` from `work` to the error handler of the caller's style. */
 export async function withErrorStyle<T>(
   work: Promise<T>,
-  { onError: refuse }: ResultStyle<T>,
+  { onError }: ResultStyle<T>,
   options: CommonOptions,
 ): Promise<T> {
   try {
     return await work;
   } catch (error) {
-    if (error instanceof StoreError) return refuse(error, options.noQuorum === 'fail');
+    if (error instanceof StoreError) return onError(error, options.noQuorum === 'fail');
     throw error;
   }
 }

@@ -71,10 +71,10 @@ export class AttemptTimeout {
  * with the members that have not replied. Once a quorum has replied, those members get only as much time again as has
  * passed. Otherwise one unresponsive member would cost every contended attempt the full `attemptMs`.
  */
-export function shortenRefusedAttempts({ running, config, inactive: idle, limits }: Proposer, nowMs: number): void {
+export function shortenRefusedAttempts({ running, config, inactive, limits }: Proposer, nowMs: number): void {
   for (const operation of running.values()) {
     const { phase, refused, answered, accepted, sentAtMs, wakeAtMs } = operation;
-    const nacked = refused & ~idle;
+    const nacked = refused & ~inactive;
     if (nacked === 0 || config === null || (phase !== 'preparing' && phase !== 'accepting')) continue;
     if (countBits(nacked | (phase === 'accepting' ? accepted : answered)) >= quorumSize(config.size))
       operation.wakeAtMs = Math.min(wakeAtMs, nowMs + Math.max(limits.slowMsMax, nowMs - sentAtMs));

@@ -57,7 +57,7 @@ export class Caller {
     this.#session = Buffer.from(at.env.randomBytes(12)).toString('base64url');
     this.#self = at.find(at.spawn((self) => this.#run(self))) as Self;
     markInternal(this.#self);
-    innerOf(this.#self).duty = 'servant';
+    innerOf(this.#self).duty = 'service';
     onAbort(this.#self.signal, () => this.#failAll());
     this.members = new Members(this.#self, type);
     this.members.listeners.add(() => this.#resendStranded());

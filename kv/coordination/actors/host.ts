@@ -38,7 +38,7 @@ const hostsAt: WeakMap<Scheduler, Set<Host>> = new WeakMap();
 /** The function of a process that starts a new host whenever the previous one has exited. */
 export async function superviseHost(self: Self, local: LocalType): Promise<void> {
   markInternal(self);
-  innerOf(self).duty = 'servant';
+  innerOf(self).duty = 'service';
   self.trapExit(true);
   for (;;) {
     await self.receive(isExit(self.spawnLink((own) => new Host(own, local).run())));
@@ -90,7 +90,7 @@ class Host implements ActivationHost {
   async run(): Promise<void> {
     const self = this.process;
     markInternal(self);
-    self.duty = 'servant';
+    self.duty = 'service';
     self.trapExit(true);
     // Listeners run in order, so the activations end before the lock is released.
     onAbort(self.signal, () => this.#onExit());

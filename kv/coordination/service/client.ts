@@ -118,7 +118,7 @@ export class ServiceClient {
 
   async #run(self: Self): Promise<void> {
     markInternal(self);
-    innerOf(self).duty = 'servant';
+    innerOf(self).duty = 'service';
     do {
       if (this.#server !== undefined) await this.#receiveUntilDown(self, this.#server);
       await sleepInProcess(self, RECONNECT_MS);

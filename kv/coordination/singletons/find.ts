@@ -126,7 +126,7 @@ function checkedPid(ref: SingletonRef, { pid, classId }: Location): Pid {
 function startLookup(at: Scheduler, ref: SingletonRef, lookups: Map<RegisterKey, Lookup>): Lookup {
   const done = new Promise<Location>((resolve, reject) => {
     at.spawn(async (self) => {
-      innerOf(self).duty = 'servant';
+      innerOf(self).duty = 'service';
       const forget = (): boolean => lookups.get(ref.lockKey) === lookup && lookups.delete(ref.lockKey);
       onAbort(
         self.signal,

@@ -339,7 +339,7 @@ export class Driver {
       this.#self.send(this.#factory(name), tuple(question, this.#self.pid, seq, ...rest));
       // A node that has just started may not have a factory yet.
       const timeoutMs = question === WHOAMI || question === RESET ? 500 : REPLY_TIMEOUT_MS;
-      const got = await this.#self.receive(isAnswer, { timeoutMs: timeoutMs, otherwise: null });
+      const got = await this.#self.receive(isAnswer, { timeoutMs, otherwise: null });
       if (got !== null) return got;
       if (timeoutMs === REPLY_TIMEOUT_MS || tries === 20)
         throw new Error(`the factory of ${name} does not answer ${question.name}`);

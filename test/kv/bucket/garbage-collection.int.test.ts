@@ -161,9 +161,9 @@ test('reads of missing keys leave no entries', async () => {
   await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     // An acceptance on one member forces the get to run a round of its own.
-    const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
+    const { epoch, clock } = acceptorOf(nodes[0] as Quorate);
     for (let i = 0; i < 50; i++)
-      takeFast(nodes[0] as Quorate, `asked${i}`, { epoch: e, round: clock + 1 + i, proposer: 1 });
+      takeFast(nodes[0] as Quorate, `asked${i}`, { epoch, round: clock + 1 + i, proposer: 1 });
     for (let i = 0; i < 100; i++) assertResult(await PaxosKV.get(`asked${i}`, MINE), NOT_FOUND);
     await eventually(
       () => isEmpty(nodes),
@@ -175,9 +175,9 @@ test('reads of missing keys leave no entries', async () => {
 test('a fast value of a dead proposer is marked as chosen if all members accepted it, and is removed otherwise', async () => {
   await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
-    const { epoch: e, clock } = acceptorOf(nodes[0] as Quorate);
-    for (const node of nodes) takeFast(node, 'taken', { epoch: e, round: clock + 1, proposer: 1 });
-    takeFast(nodes[1] as Quorate, 'lost', { epoch: e, round: clock + 2, proposer: 1 });
+    const { epoch, clock } = acceptorOf(nodes[0] as Quorate);
+    for (const node of nodes) takeFast(node, 'taken', { epoch, round: clock + 1, proposer: 1 });
+    takeFast(nodes[1] as Quorate, 'lost', { epoch, round: clock + 2, proposer: 1 });
     await eventually(() => nodes.every((node) => acceptorOf(node).keys.get(canonicalKey('taken'))?.chosen === true));
     await eventually(() => nodes.every((node) => !acceptorOf(node).keys.has(canonicalKey('lost'))));
     assertResult(await PaxosKV.get('taken', MINE), { ok: true, value: 'half' });
@@ -217,8 +217,8 @@ test('a tombstone whose proposer died is marked as chosen even while a member is
     const [a, b, c] = nodes as [Quorate, Quorate, Quorate];
     await c.node.stop();
     await eventually(() => a.status?.connected === 2 && b.status?.connected === 2);
-    const { epoch: e, clock } = acceptorOf(a);
-    const ballot = { epoch: e, round: clock + 1, proposer: 1 };
+    const { epoch, clock } = acceptorOf(a);
+    const ballot = { epoch, round: clock + 1, proposer: 1 };
     const cell: Cell = {
       live: false,
       once: false,
@@ -231,7 +231,7 @@ test('a tombstone whose proposer died is marked as chosen even while a member is
     for (const { node } of [a, b]) {
       const accept = {
         kind: 'accept',
-        epoch: e,
+        epoch,
         key: canonicalKey('erased'),
         ballot,
         cell,

@@ -113,10 +113,10 @@ test('garbage collection tasks that are not yet due do not delay a mass expiry',
     const pid = await n1.run((self) => self.spawn((own) => own.receive()));
     await setAll(n1, { pid });
     const bucket = await bucketOf(n1);
-    const upkeep = bucket.acceptor?.maintenance as Maintenance;
+    const maintenance = bucket.acceptor?.maintenance as Maintenance;
     let others = 0;
     const isDone = (): boolean => {
-      while (upkeep.size < 300) upkeep.fetchLater(canonicalKey(`other ${others++}`), ZERO);
+      while (maintenance.size < 300) maintenance.fetchLater(canonicalKey(`other ${others++}`), ZERO);
       return erasesOf(bucket) >= KEYS.length;
     };
     isDone();

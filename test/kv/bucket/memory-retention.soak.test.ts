@@ -104,13 +104,13 @@ test('a member fetches missed keys no faster than its disk can store them', asyn
   const shared = localBucket((await start(t)).node.scheduler, 'PaxosKV') ?? assert.fail();
   const unsynced: (() => void)[] = [];
   const storage = { pendingBytes: 2 ** 20, whenSynced: (then: () => void) => unsynced.push(then) };
-  const upkeep = new Maintenance(shared, storage as never, shared.acceptor?.core ?? assert.fail());
-  t.after(() => upkeep.close());
-  for (let i = 0; i < 1000; i++) upkeep.fetchLater(unwrapChecked('key', encodeKey(i)), ZERO);
-  await until(() => upkeep.size < 1000);
-  assert.ok(unsynced.length > 0 && upkeep.size > 0);
+  const maintenance = new Maintenance(shared, storage as never, shared.acceptor?.core ?? assert.fail());
+  t.after(() => maintenance.close());
+  for (let i = 0; i < 1000; i++) maintenance.fetchLater(unwrapChecked('key', encodeKey(i)), ZERO);
+  await until(() => maintenance.size < 1000);
+  assert.ok(unsynced.length > 0 && maintenance.size > 0);
   await until(() => {
     for (const then of unsynced.splice(0)) then();
-    return upkeep.size === 0;
+    return maintenance.size === 0;
   });
 });

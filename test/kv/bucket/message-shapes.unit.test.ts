@@ -46,7 +46,7 @@ const changed: Cell = {
   historyCut: { epoch: 1, round: 1, proposer: 1 },
 };
 
-const guard = { lock: 'm\0\0\0\u0001k', token: 2 ** 51 };
+const fencing = { lock: 'm\0\0\0\u0001k', token: 2 ** 51 };
 
 const requests: RegisterRequest[] = [
   { kind: 'prepare', epoch: 3, key: 'plain', ballot: b, fast: null },
@@ -55,8 +55,8 @@ const requests: RegisterRequest[] = [
   { kind: 'prepare', epoch: 3, key: 'odd', ballot: b, fast: changed },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: changed, next: { ...b, round: 42 } },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: null },
-  { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, fencing: guard } },
-  { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, fencing: guard }, next: null },
+  { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, fencing } },
+  { kind: 'accept', epoch: 3, key: 'guarded', ballot: b, cell: { ...changed, bind, fencing }, next: null },
   { kind: 'read', epoch: 3, key: 'r', ballot: b },
   { kind: 'chosen', epoch: 3, key: 'c', ballot: b, fast: true },
   { kind: 'purge', epoch: 3, key: 'f', ballot: b, lowWater: { epoch: 3, round: 42, proposer: 0 } },
@@ -263,7 +263,7 @@ test('a message of another version is refused, and unrelated messages are not re
 });
 
 test('a cell in a reply is validated like a cell in a request', () => {
-  const cell = { ...fresh, fencing: { ...guard, lock: 'no key' } };
+  const cell = { ...fresh, fencing: { ...fencing, lock: 'no key' } };
   for (const kind of ['promise', 'state'] as const) {
     const { term } = replyMessage({ kind, ...answer, ...holding, cell, seen });
     assert.throws(() => readOneReply(term), /a key that is invalid/);

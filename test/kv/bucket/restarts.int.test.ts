@@ -113,9 +113,9 @@ test('an acceptor whose step throws under load recovers its table from disk, and
     for (const { node } of nodes) {
       const engine = localBucket(node.scheduler, 'PaxosKV')?.acceptor;
       assert.ok(engine);
-      const { epoch: e, clock } = engine.core;
-      const b: Ballot = { epoch: e, round: clock + 1, proposer: 1 };
-      const broken = { kind: 'accept', epoch: e, key: 'broken', ballot: b, cell: undefined, next: null };
+      const { epoch, clock } = engine.core;
+      const b: Ballot = { epoch, round: clock + 1, proposer: 1 };
+      const broken = { kind: 'accept', epoch, key: 'broken', ballot: b, cell: undefined, next: null };
       engine.handleLocal(broken as unknown as RegisterRequest);
       await eventually(() => {
         const acceptor = localBucket(node.scheduler, 'PaxosKV')?.acceptor?.core;

@@ -22,7 +22,7 @@ export function startCaller(node: LocalNode): Promise<Self> {
 export function boundTo<T extends object>(self: Self, functions: T): T {
   const caller = (): Self => {
     const present = innerOf(currentSelf() ?? self);
-    return present.alive && present.duty !== 'servant' && present.scheduler === innerOf(self).scheduler
+    return present.alive && present.duty !== 'service' && present.scheduler === innerOf(self).scheduler
       ? present
       : self;
   };

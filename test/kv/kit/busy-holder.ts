@@ -59,16 +59,16 @@ export async function useNamesAndEnd(self: Self): Promise<void> {
 
 export const waitsForEver = (self: Self): Pid => self.spawnLink((own) => own.receive(() => false));
 
-/** A supervisor whose child `deaf` ignores the supervisor's exit signal. */
-export class DeafTree extends Supervisor {
+/** A supervisor whose child `stubborn` ignores the supervisor's exit signal. */
+export class StubbornTree extends Supervisor {
   static readonly module: string = import.meta.url;
   override init(): { children: ChildSpec[] } {
-    return { children: [{ id: 'deaf', start: (self) => self.spawnLink(ignoreExits, { name: 'deaf' }) }] };
+    return { children: [{ id: 'stubborn', start: (self) => self.spawnLink(ignoreExits, { name: 'stubborn' }) }] };
   }
 }
 
-export async function useDeafTree(self: Self, owner: Pid): Promise<void> {
-  self.send(owner, await Paxtor.whereis(Paxtor.name('tree', DeafTree.childSpec(undefined, { thread: 3 }))));
+export async function useStubbornTree(self: Self, owner: Pid): Promise<void> {
+  self.send(owner, await Paxtor.whereis(Paxtor.name('tree', StubbornTree.childSpec(undefined, { thread: 3 }))));
 }
 
 /** Exits after one message, and blocks its thread directly after the exit has been reported. */

@@ -75,7 +75,7 @@ export class InProcessCluster {
       },
       ...options,
       env: {
-        directory: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), path: path }),
+        directory: (path) => ({ ...this.disk(path).open(() => Promise.resolve()), path }),
         ...(options.env ?? realEnv),
       },
     });

@@ -13,13 +13,13 @@ import { paxosKvOf } from '../kit/bind-to-node.ts';
 
 /** Each file operation first waits for `delay`, which gets the path of its directory. */
 function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log = new LogRecorder()): Promise<Quorate> {
-  const folder = (path: string) => new FaultyDisk(new Random(1)).open(() => delay(path));
+  const directory = (path: string) => new FaultyDisk(new Random(1)).open(() => delay(path));
   return startQuorate({
     name: 'n1@127.0.0.1',
     cookie: 'late',
     clusterSize: 1,
     threads: 0,
-    env: Object.assign(env, { directory: folder } satisfies Partial<Env>),
+    env: Object.assign(env, { directory } satisfies Partial<Env>),
     dataDir: '/data',
     transport: new MemoryNetwork({ env }).transport(),
     logger: log.logger,

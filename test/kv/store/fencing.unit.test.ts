@@ -14,7 +14,7 @@ import { ThreeNodes } from '../kit/three-nodes.ts';
 const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
 const cluster = new ThreeNodes({ leaseMs: 60_000 });
-const { on, newKey, withPath: going } = cluster;
+const { on, newKey, withPath } = cluster;
 
 function fails(code: string): (error: unknown) => boolean {
   return (error) => hasCode(error, code) && (error as StoreError).outcome === 'not-applied';
@@ -73,7 +73,7 @@ for (const way of ['here', 'elsewhere'] as const) {
     for (const [name, write] of Object.entries(writes)) {
       test(`is fenced in ${name}, but only with the option holding`, async () => {
         const [guarded, unfenced] = [newKey(), newKey()];
-        await going(way, () =>
+        await withPath(way, () =>
           whilePaused(
             async (holding) => {
               await kv.set(guarded, 'next', { holding });
@@ -93,7 +93,7 @@ for (const way of ['here', 'elsewhere'] as const) {
     test('is refused after its successor has fenced a key without writing it, even if the key does not exist', async () => {
       const [existing, fresh] = [newKey(), newKey()];
       await kv.set(existing, 'before');
-      await going(way, () =>
+      await withPath(way, () =>
         whilePaused(
           async (next) => {
             await next.fence(existing);

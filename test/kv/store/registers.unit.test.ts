@@ -18,7 +18,7 @@ import { assertResult } from '../../kit/results.ts';
 import { readVersioned, VersionConflict, writeVersioned } from '../../kit/versioned.ts';
 
 const cluster = new ThreeNodes();
-const { on, newKey, withPath: going } = cluster;
+const { on, newKey, withPath } = cluster;
 const ways: readonly ('here' | 'elsewhere')[] = ['here', 'elsewhere'];
 
 const add = (value: number | null): number => (value ?? 0) + 1;
@@ -31,7 +31,7 @@ function invalidAt(path: string): (error: unknown) => boolean {
 for (const way of ways) {
   test(`a change function gets the current value or null, and the query gets the new value (${way})`, async () => {
     const key = newKey();
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.deepEqual(await CASPaxos.changeQuery<number>(key, add, same), 1);
       const double = await on(2, () => CASPaxos.changeQuery<number, string>(key, add, (value) => `now ${value}`));
       assert.deepEqual(double, 'now 2');
@@ -42,7 +42,7 @@ for (const way of ways) {
 
   test(`concurrent changes on all nodes are each applied once and return their own results (${way})`, async () => {
     const key = newKey();
-    const results = await going(way, () =>
+    const results = await withPath(way, () =>
       Promise.allSettled(
         Array.from({ length: 30 }, (_, i) => on(1 + (i % 3), () => CASPaxos.changeQuery<number>(key, add, same))),
       ),
@@ -74,7 +74,7 @@ for (const way of ways) {
         else results.push(Number(result));
       }
     });
-    await going(way, async () => {
+    await withPath(way, async () => {
       for (const { node } of cluster.nodes) {
         const before = node.whereis('PaxosKV.Proposer');
         await node.run((self) => self.exit(before ?? self.pid, Exit.kill));
@@ -98,7 +98,7 @@ for (const way of ways) {
       throw thrown;
     };
     await PaxosKV.put(key, 'kept');
-    await going(way, async () => {
+    await withPath(way, async () => {
       await assert.rejects(CASPaxos.changeQuery(key, refuse, same), (error) => error === thrown);
       await assert.rejects(CASPaxos.changeQuery(fresh, refuse, same), (error) => error === thrown);
     });
@@ -109,7 +109,7 @@ for (const way of ways) {
   test(`a change function cannot mutate the stored value, because its argument and result are copied (${way})`, async () => {
     const key = newKey();
     const kept: string[] = ['a'];
-    await going(way, async () => {
+    await withPath(way, async () => {
       await CASPaxos.changeQuery<string[]>(key, () => kept, same);
       kept.push('later');
       const seen = await CASPaxos.changeQuery<string[]>(key, same, (list) => list);
@@ -123,7 +123,7 @@ for (const way of ways) {
 
   test(`a change to null deletes a register or creates nothing, and undefined and promises are refused (${way})`, async () => {
     const [key, fresh] = [newKey(), newKey()];
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.equal(await CASPaxos.changeQuery(fresh, same, same), null);
       assertResult(await PaxosKV.get(fresh), { ok: false, error: 'not_found' }, 'a read creates nothing');
       await CASPaxos.changeQuery(key, () => 1, same);
@@ -143,7 +143,7 @@ for (const way of ways) {
   test(`a write-once key cannot be changed and a register cannot be put, but both can be read (${way})`, async () => {
     const [once, register] = [newKey(), newKey()];
     await PaxosKV.put(once, 1);
-    await going(way, async () => {
+    await withPath(way, async () => {
       const refused = (error: unknown): boolean =>
         hasCode(error, 'write_once') && (error as StoreError).outcome === 'not-applied';
       await assert.rejects(CASPaxos.changeQuery<number>(once, add, same), refused);
@@ -162,7 +162,7 @@ for (const way of ways) {
     const key = newKey();
     const owner = cluster.nodes[0].node;
     const pid = owner.spawn(async (self) => void (await self.receive()));
-    await going(way, async () => {
+    await withPath(way, async () => {
       await kv.set(key, 1, { pid });
       assert.equal(await on(2, () => kv.update<number>(key, add)), 2);
       const found = await PaxosKV.pid(key);
@@ -177,7 +177,7 @@ for (const way of ways) {
     const key = newKey();
     const { node } = cluster.nodes[0];
     const [old, next] = [1, 2].map(() => node.spawn(async (self) => void (await self.receive()))) as [Pid, Pid];
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.equal(await kv.touch(key, { pid: next }), false, 'there is no such register');
       await kv.set(key, 'a', { pid: old });
       assert.equal(await on(2, () => kv.touch(key, { pid: next })), true);
@@ -197,7 +197,7 @@ for (const way of ways) {
 
   test(`the last write wins, and set returns the value that it wrote (${way})`, async () => {
     const key = newKey();
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.equal(await kv.get(key), null);
       assert.deepEqual(await kv.set(key, 'a'), 'a');
       assert.deepEqual(await on(2, () => kv.set(key, { b: 1 })), { b: 1 });
@@ -207,7 +207,7 @@ for (const way of ways) {
 
   test(`a versioned write succeeds only at the expected version, and a conflict reports the current version (${way})`, async () => {
     const key = newKey();
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.deepEqual(await readVersioned(key), { ver: 0, val: null });
       assert.deepEqual(await writeVersioned(key, 0, 'a'), { ver: 1, val: 'a' });
       assert.deepEqual(await on(2, () => writeVersioned(key, 1, 'b')), { ver: 2, val: 'b' });
@@ -223,7 +223,7 @@ for (const way of ways) {
 for (const way of ways) {
   test(`compareAndSet writes only if the current value is the expected value (${way})`, async () => {
     const key = newKey();
-    await going(way, async () => {
+    await withPath(way, async () => {
       assert.equal(await kv.compareAndSet(key, null, { a: 1 }), true);
       assert.equal(await kv.compareAndSet(key, null, 'late'), false);
       assert.equal(await on(2, () => kv.compareAndSet(key, { a: 1 }, 'b')), true);
@@ -259,7 +259,7 @@ test('exactly one of several writers that expect the same version succeeds', asy
   const key = newKey();
   for (const way of ways) {
     const ver = way === 'here' ? 0 : 1;
-    const writes = await going(way, () =>
+    const writes = await withPath(way, () =>
       Promise.allSettled([1, 2, 3, 1, 2, 3].map((n, i) => on(n, () => writeVersioned(key, ver, i)))),
     );
     assert.equal(writes.filter(({ status }) => status === 'fulfilled').length, 1);
@@ -330,12 +330,12 @@ test('a repeated change of a key from another thread takes one request to the pr
   const key = newKey();
   const { node } = cluster.nodes[0];
   const engine = localBucket(node.scheduler, 'PaxosKV')?.proposer as ProposerEngine;
-  await going('elsewhere', () => CASPaxos.changeQuery(key, add, same));
+  await withPath('elsewhere', () => CASPaxos.changeQuery(key, add, same));
   const { run } = engine;
   const started: Operation[] = [];
   engine.run = (operation) => (started.push(operation), run.call(engine, operation));
   try {
-    await going('elsewhere', () => CASPaxos.changeQuery(key, add, same));
+    await withPath('elsewhere', () => CASPaxos.changeQuery(key, add, same));
   } finally {
     engine.run = run;
   }

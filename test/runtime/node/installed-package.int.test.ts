@@ -96,9 +96,9 @@ before(async () => {
 after(() => application.remove());
 
 async function start(t: TestContext, ...args: readonly string[]): Promise<Program> {
-  const { directory: folder } = application;
+  const { directory } = application;
   const env = { ERL_EPMD_PORT: String(await freePort()) };
-  return startProgram(t, process.execPath, [...args, mkdtempSync(join(folder, 'state-'))], env, folder);
+  return startProgram(t, process.execPath, [...args, mkdtempSync(join(directory, 'state-'))], env, directory);
 }
 
 test('a JavaScript application can use every module that the library loads on other threads', async (t) => {
@@ -128,8 +128,10 @@ test('an ES module that imports a CommonJS counter.ts gets a warning whose remed
 });
 
 test('an example runs after it is copied out of the package', async (t) => {
-  const { directory: folder } = application;
-  cpSync(join(folder, 'node_modules', 'quorate', 'examples'), join(folder, 'module', 'examples'), { recursive: true });
+  const { directory } = application;
+  cpSync(join(directory, 'node_modules', 'quorate', 'examples'), join(directory, 'module', 'examples'), {
+    recursive: true,
+  });
   await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, TIMEOUT_MS);
 });
 

@@ -38,7 +38,7 @@ async function startTwo(
 
 describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   test('an expired certificate is logged, a valid renewal applies without a restart, and an invalid one is ignored', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     await until(() => log.has('tls_expired', { ca: null, file: nodePaths.cert }), log.describe);
@@ -54,7 +54,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a renewal is logged and ignored if its key usage is narrower or its CA is expired or missing', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'serverAuth' });
     await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
@@ -66,7 +66,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a renewal that includes its own root is ignored until that root is trusted', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     const root = readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
     makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
@@ -78,7 +78,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a renewal is ignored if its CA has a narrower key usage, but a cross-signed CA is accepted', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     const [a, b, log] = await startTwo(t, nodePaths, node);
     makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, {
       usage: 'serverAuth',
@@ -97,7 +97,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a certificate that only peers trust replaces an expired one, and is not replaced by an expired one', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
     const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${directory}/stranger-authority.pem` });
     makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
@@ -107,7 +107,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('the expiry of a CA is reported in advance', async (t) => {
-    const { directory: directory, nodePaths } = makeCertificates(t);
+    const { directory, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, { days: 1, more: 'basicConstraints=CA:TRUE' });
     makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
     appendFileSync(nodePaths.cert, readFileSync(`${directory}/between.pem`));
@@ -128,7 +128,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('an expired CA is logged, and is harmless if no certificate depends on it', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     makeChained(directory, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);
     await until(() => log.has('tls_expired', { ca: 'CN=expired' }), log.describe);
@@ -137,7 +137,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('extra PEM content that OpenSSL accepts is tolerated at startup and on renewal', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
     appendFileSync(nodePaths.cert, readFileSync(`${directory}/node.csr`));
     const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
@@ -162,7 +162,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('a dialer reports a certificate that is not valid for servers', async (t) => {
-    const { directory: directory, node, nodePaths } = makeCertificates(t);
+    const { directory, node, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'clientAuth' });
     const [a, b, log] = await startTwo(t, nodePaths, node);
     assert.equal(await b.connect(a.name), false);
@@ -170,7 +170,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
   });
 
   test('an intermediate CA without its root is reported', async (t) => {
-    const { directory: directory, nodePaths } = makeCertificates(t);
+    const { directory, nodePaths } = makeCertificates(t);
     makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, { more: 'basicConstraints=CA:TRUE' });
     makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
     const tls = { ...nodePaths, ca: `${directory}/between.pem` };

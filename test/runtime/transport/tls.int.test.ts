@@ -119,7 +119,7 @@ interface Refusal {
 const refusals: readonly Refusal[] = [
   {
     label: 'a dialer with a certificate from another CA',
-    dialler: ({ untrusted: stranger }) => ({ tls: stranger }),
+    dialler: ({ untrusted }) => ({ tls: untrusted }),
     target: ({ node }) => ({ tls: node }),
     dialled: 'tls_refused',
     accepted: 'tls_bad_certificate',
@@ -127,14 +127,14 @@ const refusals: readonly Refusal[] = [
   {
     label: 'an acceptor with a certificate from another CA',
     dialler: ({ node }) => ({ tls: node }),
-    target: ({ untrusted: stranger }) => ({ tls: stranger }),
+    target: ({ untrusted }) => ({ tls: untrusted }),
     dialled: 'tls_bad_certificate',
     accepted: null,
   },
   {
     label: 'an acceptor whose certificate is for another host',
     dialler: ({ node }) => ({ tls: node }),
-    target: ({ wrongHost: elsewhere }) => ({ tls: elsewhere }),
+    target: ({ wrongHost }) => ({ tls: wrongHost }),
     dialled: 'tls_wrong_host',
     accepted: null,
   },
@@ -249,10 +249,10 @@ test('a client that resumes a TLS session still needs a certificate and key', op
 });
 
 test('a certificate for another host is accepted if verifyHost is false', options, async (t) => {
-  const { node: pem, wrongHost: elsewhere } = makeCertificates(t);
+  const { node: pem, wrongHost } = makeCertificates(t);
   const epmd = { port: await freePort() };
   const a = await start(t, A, { tls: { ...pem, verifyHost: false }, epmd });
-  await start(t, B, { tls: elsewhere, epmd });
+  await start(t, B, { tls: wrongHost, epmd });
   assert.equal(await a.node.connect(B), true);
 });
 
@@ -271,11 +271,11 @@ test(
   'a missing or empty file, an invalid certificate and a mismatched key fail with bad_certificate',
   options,
   async (t) => {
-    const { node: pem, untrusted: stranger } = makeCertificates(t);
+    const { node: pem, untrusted } = makeCertificates(t);
     const wrong = [
       { ...pem, cert: '/nowhere/cert.pem' },
       { ...pem, cert: '-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n' },
-      { ...pem, key: stranger.key },
+      { ...pem, key: untrusted.key },
       { ...pem, ca: pem.key },
       ...['cert', 'key', 'ca'].map((option) => ({ ...pem, [option]: devNull })),
     ];

@@ -136,7 +136,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
     60,
     ['bucket/acceptor/mass-expiry', 'observe(this.#core, key, bind.life, []);', ''],
   ),
-  control('anybody-answers', 'only a member that was asked can answer a proposer', 'forging', 20, [
+  control('replies-unauthenticated', 'only a member that was asked can answer a proposer', 'forging', 20, [
     'bucket/proposer/proposer-engine',
     'this.batches?.isFromRecipient(batch) !== true',
     'false',

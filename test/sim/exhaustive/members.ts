@@ -168,8 +168,8 @@ export class Members {
     const keys = new PlainEntries();
     const entry = acceptor.keys.get(KEY);
     if (entry !== undefined) keys.set(KEY, { ...entry });
-    const place = acceptor.config?.members.findIndex(({ id }) => id === me.id) ?? -1;
-    return { ...acceptor, me, memberIndex: place, keys, clock: CLOCK };
+    const memberIndex = acceptor.config?.members.findIndex(({ id }) => id === me.id) ?? -1;
+    return { ...acceptor, me, memberIndex, keys, clock: CLOCK };
   }
 
   /** Interns the acceptor without its clock. The clock only affects ballots, and the scenario defines those. */
@@ -189,9 +189,9 @@ function pageText({ id, syncedEpoch, lowWater, entries }: Page): string {
 
 function entryText(entry: Entry | undefined): string {
   if (entry === undefined) return 'unknown';
-  const { promised: p, acceptedAt: ab, fast, cell, chosen, acceptedEpoch: ae, lowWaterBefore: fl, seen } = entry;
-  const held = `${fast ? 'fast ' : ''}${ballotText(ab)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
-  return `promised ${ballotText(p)} accepted ${held} acceptedEpoch ${ae} lowWaterBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
+  const { promised, acceptedAt, fast, cell, chosen, acceptedEpoch: ae, lowWaterBefore: fl, seen } = entry;
+  const held = `${fast ? 'fast ' : ''}${ballotText(acceptedAt)} ${cellText(cell)}${chosen ? ' chosen' : ''}`;
+  return `promised ${ballotText(promised)} accepted ${held} acceptedEpoch ${ae} lowWaterBefore ${ballotText(fl)} seen ${seen === null ? '' : ballotText(seen)}`;
 }
 
 /** Checks that a step has kept the invariants of one acceptor, and returns the violation or null. */

@@ -19,10 +19,10 @@ const isSource = (path) => /\.tsx?$/.test(path) && !path.endsWith('.d.ts');
 const isPageFile = (path) => /\/page\/[^/]*\.(?:css|html)$/.test(path);
 
 /** Returns all files below a directory, as paths relative to the root. */
-function filesBelow(root, folder) {
+function filesBelow(root, directory) {
   const found = [];
-  for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
-    const path = `${folder}/${entry.name}`;
+  for (const entry of readdirSync(join(root, directory), { withFileTypes: true })) {
+    const path = `${directory}/${entry.name}`;
     if (entry.isDirectory() && entry.name !== 'node_modules') found.push(...filesBelow(root, path));
     else if (entry.isFile()) found.push(path);
   }
@@ -30,20 +30,20 @@ function filesBelow(root, folder) {
 }
 
 /** Returns the project directories that the root tsconfig.json references. */
-function projectFolders(root) {
+function projectDirectories(root) {
   const solution = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
   return solution.references.map((reference) => reference.path.replace(/^\.\//, ''));
 }
 
 /** Removes duplicates, because one project may be inside another. */
 function sourceFiles(root, isWanted = isSource) {
-  const all = projectFolders(root).flatMap((folder) => filesBelow(root, folder));
+  const all = projectDirectories(root).flatMap((directory) => filesBelow(root, directory));
   return [...new Set(all)].filter(isWanted);
 }
 
 /** Returns one line for each input of the build. */
 function fingerprint(root, sources) {
-  const settings = projectFolders(root).map((folder) => `${folder}/tsconfig.json`);
+  const settings = projectDirectories(root).map((directory) => `${directory}/tsconfig.json`);
   const pageFiles = sourceFiles(root, isPageFile);
   const lines = [
     ...sources,
@@ -86,9 +86,9 @@ function compile(root, args) {
 }
 
 function removeOrphans(root) {
-  for (const folder of projectFolders(root)) {
-    if (!existsSync(join(root, 'dist', folder))) continue;
-    for (const path of filesBelow(root, `dist/${folder}`)) {
+  for (const directory of projectDirectories(root)) {
+    if (!existsSync(join(root, 'dist', directory))) continue;
+    for (const path of filesBelow(root, `dist/${directory}`)) {
       const source = join(root, path.replace(/^dist\//, '').replace(OUTPUT, '.ts'));
       if (OUTPUT.test(path) && !existsSync(source) && !existsSync(`${source}x`)) {
         rmSync(join(root, path));

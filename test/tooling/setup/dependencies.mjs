@@ -49,12 +49,12 @@ function npmCommand() {
 }
 
 export function installDependencies(root) {
-  const folder = join(root, 'node_modules');
-  if (lstatSync(folder, { throwIfNoEntry: false })?.isSymbolicLink()) {
+  const directory = join(root, 'node_modules');
+  if (lstatSync(directory, { throwIfNoEntry: false })?.isSymbolicLink()) {
     throw new SetUpError('node_modules is a link and does not match package-lock.json: run npm ci where it points to');
   }
   say(
-    existsSync(folder)
+    existsSync(directory)
       ? 'dependencies are stale, installing them (npm ci) ...'
       : 'installing dependencies (npm ci) ...',
   );

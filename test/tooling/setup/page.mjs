@@ -15,16 +15,16 @@ const OUTPUT = 'dist/kv/node/dashboard/page-files.js';
 /** Must run after the compiler, because it replaces one of its outputs. It skips a project without a dashboard. */
 export function buildPage(root) {
   if (!existsSync(join(root, OUTPUT))) return;
-  const folder = join(root, 'kv/node/dashboard/page');
+  const directory = join(root, 'kv/node/dashboard/page');
   const { buildSync } = createRequire(join(root, 'package.json'))('esbuild');
   let built;
   try {
     built = buildSync({
       entryPoints: [
-        { in: join(folder, 'main.tsx'), out: 'page' },
-        { in: join(folder, 'page.css'), out: 'page' },
+        { in: join(directory, 'main.tsx'), out: 'page' },
+        { in: join(directory, 'page.css'), out: 'page' },
       ],
-      outdir: folder,
+      outdir: directory,
       bundle: true,
       minify: true,
       format: 'esm',
@@ -38,9 +38,9 @@ export function buildPage(root) {
   } catch {
     throw new SetUpError('the dashboard failed to build: see the messages of esbuild above');
   }
-  const files = [['index.html', readFileSync(join(folder, 'index.html'))]];
+  const files = [['index.html', readFileSync(join(directory, 'index.html'))]];
   files.push(['licenses.text', LIBRARIES.map((name) => licenseOf(root, name)).join('\n\n')]);
-  for (const { path, contents } of built.outputFiles) files.push([path.slice(folder.length + 1), contents]);
+  for (const { path, contents } of built.outputFiles) files.push([path.slice(directory.length + 1), contents]);
   const packed = files.map(([name, contents]) => [name, gzipSync(contents, { level: 9 }).toString('base64')]);
   writeFileSync(join(root, OUTPUT), `export const PAGE_FILES = ${JSON.stringify(Object.fromEntries(packed))};\n`);
 }

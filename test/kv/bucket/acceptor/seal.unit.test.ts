@@ -34,7 +34,7 @@ test('a member refuses requests that are addressed to another cluster, member or
       recipientIdOf(config.cluster, 'Other', me),
       recipientIdOf(config.cluster, bucket, { ...me, id: 'other' }),
     ];
-    const put = async (seal: number, name: string, r: number): Promise<RegisterReply> => {
+    const put = async (recipientId: number, name: string, r: number): Promise<RegisterReply> => {
       const key = canonicalKey(name, true);
       const ballot: Ballot = { epoch: config.epoch, round: r, proposer: 7 };
       const fast: Cell = {
@@ -51,7 +51,7 @@ test('a member refuses requests that are addressed to another cluster, member or
       );
       const to = tuple2(nameAtom('PaxosKV.Acceptor'), a.node.nodeAtom);
       const term = await b.node.run((self) => {
-        self.send(to, requestTerm(self.pid, { recipientId: seal, nonce: 5 }, config.epoch, 7, bytes));
+        self.send(to, requestTerm(self.pid, { recipientId, nonce: 5 }, config.epoch, 7, bytes));
         return self.receive();
       });
       const batch = readReplyTerm(term);

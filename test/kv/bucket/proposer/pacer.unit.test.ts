@@ -11,7 +11,7 @@ const [ASKER, OTHER] = [nameAtom('asker@h'), nameAtom('other@h')];
 const [LARGE, REST, MALFORMED] = [-1, -2, -3];
 
 const batchOf = (nonce: number, node: Atom = ASKER, bytes = 0): RequestBatch =>
-  ({ nonce: nonce, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
+  ({ nonce, from: makePid(node, 1, 0, 1), bytes: new Uint8Array(bytes) }) as RequestBatch;
 
 function testAfterLargeReply(
   what: string,
@@ -23,7 +23,7 @@ function testAfterLargeReply(
     inProcess((self, { outside }) => {
       t.mock.method(outside, 'nodes', () => (isConnected ? [ASKER] : []));
       const answered: number[] = [];
-      const pacer = new Pacer(self, ({ nonce: nonce }) => {
+      const pacer = new Pacer(self, ({ nonce }) => {
         if (nonce === MALFORMED) throw new Error('malformed');
         answered.push(nonce);
         return nonce === LARGE ? batchOf(REST) : undefined;

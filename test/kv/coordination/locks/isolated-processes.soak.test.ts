@@ -179,9 +179,9 @@ for (const [when, end] of Object.entries(ENDS))
         node.run(async (self) => {
           // With delayed turns, the singleton may end before a process that was spawned on its thread has started.
           await self.spawn(RACING, 'delayTurns', [100], { thread: 3 });
-          await self.spawn(module, 'useDeafTree', [self.pid], { thread: 2 });
+          await self.spawn(module, 'useStubbornTree', [self.pid], { thread: 2 });
           const top = (await self.receive()) as Pid;
-          const isGone = isDown(self.monitor(self.whereis('deaf') as Pid));
+          const isGone = isDown(self.monitor(self.whereis('stubborn') as Pid));
           await end(node, self, top);
           await self.receive(isGone, { timeoutMs: 20_000 }).finally(() => node.killThread(2));
         }),

@@ -10,7 +10,7 @@ import { startProgram } from '../../../kit/programs.ts';
 const ALONE = { name: 'n1@127.0.0.1', cookie: 'secret', clusterSize: 1, dataDir: null, bootstrap: 'new' } as const;
 
 test('status reaches a node over TLS with the QUORATE_TLS variables', { skip: skipWithoutOpenssl() }, async (t) => {
-  const { directory: directory, nodePaths: tls } = makeCertificates(t);
+  const { directory, nodePaths: tls } = makeCertificates(t);
   const port = await freePort();
   const quorate = await startQuorate({ ...ALONE, tls, logger: false, threads: 0, epmd: { port } });
   t.after(() => quorate.stop());

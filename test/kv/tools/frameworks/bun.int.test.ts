@@ -17,7 +17,7 @@ const QUICK_START = `
 test('Bun runs the quick start, and a second instance takes over at SIGTERM', async (t) => {
   const application = await installWith(t, [`${BUN}@1.5.0`]);
   if (application === null) return;
-  const { directory: directory } = application;
+  const { directory } = application;
   const file = application.write('app.mts', QUICK_START);
   const env = { QUORATE_DATA_DIR: join(directory, 'data'), BUN_RUNTIME_TRANSPILER_CACHE_PATH: '0', DO_NOT_TRACK: '1' };
   const start = (): Program =>

@@ -11,7 +11,7 @@ import { repositoryRoot } from '../../../tooling/repository.ts';
 test('Next.js shuts the node down only with NEXT_MANUAL_SIG_HANDLE, and the log says so', async (t) => {
   const application = await installWith(t, [...NEXT, 'typescript@5', '@types/node@20', '@types/react@19']);
   if (application === null) return;
-  const { directory: directory } = application;
+  const { directory } = application;
   // Next.js type-checks every file below its directory.
   rmSync(join(directory, 'staged'), { recursive: true, force: true });
   cpSync(join(repositoryRoot, 'examples', 'nextjs'), directory, { recursive: true });

@@ -69,7 +69,7 @@ function Charts({
             note="all nodes"
             least={1}
             show={millis}
-            lines={[line('p50', ({ p50Ms: halfMs }) => halfMs), line('p99', ({ p99Ms: slowestMs }) => slowestMs)]}
+            lines={[line('p50', ({ p50Ms }) => p50Ms), line('p99', ({ p99Ms }) => p99Ms)]}
           />
           <Chart
             {...shared}
