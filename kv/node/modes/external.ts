@@ -26,8 +26,10 @@ export async function planExternal(options: QuorateOptions): Promise<Deployment>
   const { namespace = 'default', cookie, name, listen } = options;
   const backend = backendOf(options);
   const other = options.locks === false ? 'locks: false' : UNSUPPORTED.find((option) => options[option] !== undefined);
-  if (other !== undefined)
-    throw runtimeError('conflicting_options', { operation: 'startQuorate', argument: backend.kind, other });
+  if (other !== undefined) {
+    const argument = `${backend.kind} (or QUORATE_${backend.kind.toUpperCase()})`;
+    throw runtimeError('conflicting_options', { operation: 'startQuorate', argument, other });
+  }
   if (typeof namespace !== 'string' || !NAMESPACE.test(namespace))
     throw invalidArgument(
       'startQuorate',

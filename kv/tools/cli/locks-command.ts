@@ -18,11 +18,14 @@ const KINDS = { locks: 'lock', singletons: 'singleton' } as const;
 
 export async function runListCommand(command: ListCommand): Promise<number> {
   if (command.release !== undefined) await release(command, LEASE_MS_DEFAULT);
-  else
-    await withRows(command, LEASE_MS_DEFAULT, (rows) =>
-      command.json ? printJson(rows.map(plainRow)) : printLines(rows.flatMap(describeRow)),
-    );
+  else await withRows(command, LEASE_MS_DEFAULT, (rows) => printRows(command, rows));
   return EXIT_CODES.ok.code;
+}
+
+function printRows({ command, json }: ListCommand, rows: readonly Row[]): void {
+  if (json) printJson(rows.map(plainRow));
+  else if (rows.length === 0) printNotice(`There are no ${command}.`);
+  else printLines(rows.flatMap(describeRow));
 }
 
 async function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {

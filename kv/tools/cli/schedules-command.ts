@@ -21,6 +21,7 @@ export async function runSchedulesCommand({ act, json, ...options }: SchedulesCo
     const all = await cron.list();
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);
     if (json) printJson(shown);
+    else if (all.length === 0) printNotice('There are no schedules.');
     else printLines(shown.flatMap(describe));
     return EXIT_CODES.ok.code;
   } catch (error) {

@@ -168,6 +168,8 @@ test('singletons are listed separately from locks, and can be released', async (
   await node.type('await Agent.get(visits, (count) => count)', /^7$/m);
   const locks = await machine.run(['locks', '--json']);
   assert.equal(locks.stdout, '[]\n', locks.stderr);
+  const empty = await machine.run(['locks']);
+  assert.deepEqual([empty.stdout, empty.stderr !== ''], ['', true], 'an empty list is reported on stderr');
   assert.match(
     (await machine.run(['singletons'])).stdout,
     /^visits\n {2}held by n1@127\.0\.0\.1 since \S+, token \d+\n$/,
