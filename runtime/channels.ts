@@ -20,9 +20,12 @@ import type { TupleOf } from './term/tuple.ts';
  */
 export interface CrashReport {
   readonly pid: Pid;
+  /** The number of the thread on which the process ran. */
   readonly thread: number;
   readonly registeredName: Atom | undefined;
+  /** The name of the function that was spawned, or of the server class. */
   readonly initialCall: string;
+  /** The exit reason. */
   readonly reason: unknown;
   /** The thrown value, or its description if the process ran on another thread. */
   readonly error: unknown;
@@ -30,11 +33,14 @@ export interface CrashReport {
   readonly stack: readonly string[];
   /** Up to 10 messages that were still in the mailbox. */
   readonly messages: readonly unknown[];
+  /** The number of messages that were still in the mailbox. */
   readonly messageQueueLen: number;
   readonly links: readonly Pid[];
   /** The pids and registered names that the process monitored. */
   readonly monitors: readonly (Pid | TupleOf<readonly [name: Atom, node: Atom]>)[];
+  /** The processes that monitored the process. */
   readonly monitoredBy: readonly Pid[];
+  /** Whether the process trapped exits. */
   readonly trapExit: boolean;
   /** Undefined unless the process was a server, such as a `GenServer`. */
   readonly server: ServerDetails | undefined;
@@ -51,6 +57,7 @@ export interface ServerDetails {
 /** The message of `supervisorChannel`. It corresponds to OTP's supervisor report. */
 export interface SupervisorReport {
   readonly supervisor: Pid;
+  /** The registered name of the supervisor, if it has one. */
   readonly registeredName: Atom | undefined;
   /**
    * What happened, in OTP's terms:
@@ -61,7 +68,9 @@ export interface SupervisorReport {
    * - `shutdown_error`: a child that was asked to stop exited with an unexpected reason.
    */
   readonly context: 'child_terminated' | 'start_error' | 'shutdown' | 'shutdown_error';
+  /** The reason of the exit or of the failure. */
   readonly reason: unknown;
+  /** The id of the child's spec, and the child's pid if it had one. */
   readonly child: { readonly id: unknown; readonly pid: Pid | undefined };
 }
 
@@ -69,6 +78,7 @@ export interface SupervisorReport {
 export interface TraceReport {
   readonly pid: Pid;
   readonly registeredName: Atom | undefined;
+  /** `in` for a received message, `out` for a reply, and `noreply` for a callback that returned without a reply. */
   readonly event: 'in' | 'out' | 'noreply';
   /** The message that was received or sent. */
   readonly message: unknown;
@@ -80,6 +90,7 @@ export interface TraceReport {
 
 /** The message of `distChannel`. */
 export interface DistReport {
+  /** The name of the node that reports the event. */
   readonly node: string;
   /** The name that the peer sent, or else its address. In a report about the node itself, it equals `node`. */
   readonly peer: string;
@@ -93,6 +104,7 @@ export interface DistReport {
 export interface LongScheduleReport {
   readonly node: string;
   readonly thread: number;
+  /** How long the event loop has been blocked, in milliseconds. */
   readonly durationMs: number;
   /** False while the event loop is still blocked, and true once it has resumed. */
   readonly ended: boolean;

@@ -18,6 +18,7 @@ export interface WritableFile {
   write(bytes: Uint8Array): Promise<void>;
   /** Makes all written bytes durable, like `fdatasync`. */
   sync(): Promise<void>;
+  /** Closes the file. It does not imply `sync`. */
   close(): Promise<void>;
 }
 
@@ -27,6 +28,7 @@ export interface ReadableFile {
   readonly size: number;
   /** Reads `length` bytes at the offset `position`. Returns fewer bytes if the file ends first. */
   read(position: number, length: number): Promise<Uint8Array>;
+  /** Closes the file. */
   close(): Promise<void>;
 }
 

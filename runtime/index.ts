@@ -86,4 +86,4 @@ export type { Env, TimerHandle } from './env.ts';
 export type { Directory, ReadableFile, WritableFile } from './files.ts';
 export type { ResolveNode } from './dist/node-directory.ts';
 export type { ErrorDetails } from './errors.ts';
-export type { Transport } from './transport/transport.ts';
+export type { Address, CloseReason, Connection, ConnectionEvents, Listener, Transport } from './transport/transport.ts';

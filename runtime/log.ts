@@ -19,12 +19,16 @@ export interface LogFields {
   readonly [field: string]: unknown;
 }
 
+/** @inline */
 export type LogLine = [level: LogLevel, text: string, fields: LogFields];
 
 /** A logger with pino's method signatures: the fields come first, and then the text. `console` also fits. */
 export interface LogMethods {
+  /** Logs a normal event. */
   info(fields: LogFields, text: string): void;
+  /** Logs a warning. */
   warn(fields: LogFields, text: string): void;
+  /** Logs an error. */
   error(fields: LogFields, text: string): void;
 }
 

@@ -71,11 +71,13 @@ export type CallErrorCode = 'noproc' | 'timeout' | 'noconnection' | 'calling_sel
  * Source: OTP 25, the exit reasons of `gen_server:call/3`.
  */
 export class CallError extends ProcessExit {
+  /** The error code. */
   override readonly code: CallErrorCode;
+  /** The facts in the message, as fields. */
   readonly details: ErrorDetails;
   readonly #why: unknown;
 
-  /** `reason` is the exit reason for the caller: `{Why, {gen_server, call, [Server, Request]}}`. */
+  /** `reason` is the exit reason for the caller: `{Why, {gen_server, call, [Server, Request]}}`. @internal */
   constructor({ code, message, details }: PlainError<CallErrorCode>, why: unknown, reason: unknown, cause?: Error) {
     super(reason, message, cause);
     this.name = 'CallError';
@@ -108,11 +110,14 @@ const TIMEOUT: Atom = nameAtom('timeout');
 
 /** A server or supervisor did not start. `reason` is the `Reason` of OTP's `{error, Reason}`, or the atom `ignore`. */
 export class StartError extends ProcessExit {
+  /** The error code. */
   override readonly code: StartErrorCode;
+  /** The facts in the message, as fields. */
   readonly details: ErrorDetails;
   /** For `already_started`, the process that has the name. */
   declare readonly pid?: Pid;
 
+  /** @internal */
   constructor(what: string, reason: unknown, ignored = false) {
     const { text, error } = explainReason(reason);
     const { code, message, details } = ignored
@@ -132,14 +137,14 @@ function describeStartFailure(server: string, reason: unknown, why: string): Pla
   return renderOtpError(reason === TIMEOUT ? 'start_timeout' : 'start_failed', { server, why });
 }
 
-/**
- * A child spec (`bad_child_spec`) or a supervisor flag (`bad_supervisor_flags`) is invalid. `field` names the invalid
- * field, and `reason` is the term that OTP would return.
- */
+/** A child spec (`bad_child_spec`) or a supervisor flag (`bad_supervisor_flags`) is invalid. */
 export class ChildSpecError extends QuorateError {
+  /** The name of the invalid field. */
   readonly field: string;
+  /** The term that OTP would return for this error. */
   readonly reason: unknown;
 
+  /** @internal */
   constructor({ code, message, details }: PlainError<'bad_child_spec' | 'bad_supervisor_flags'>, reason: unknown) {
     super(code, message, { details });
     this.name = 'ChildSpecError';
@@ -159,6 +164,7 @@ export class SupervisorError extends QuorateError {
   /** For `already_started` and `already_registered`, the existing process. */
   declare readonly pid?: Pid;
 
+  /** @internal */
   constructor(code: string, condition: Refusal, operation: string, reason: unknown, pid?: Pid) {
     const { text, error } = explainReason(reason);
     const { message, details } =

@@ -41,12 +41,16 @@ export { Next } from './server/gen-server-types.ts';
 export type {
   After,
   AnyCall,
+  ArgsOf,
   Call,
   CallResult,
+  CallsOf,
   CastResult,
+  CastsOf,
   From,
   InitResult,
   MaybePromise,
+  Outcome,
   ReplyTo,
   RequestOf,
   NameOfServer,
@@ -63,7 +67,7 @@ export { checkResponse, RequestCollection } from './server/request.ts';
 export type { MultiCallResult, RequestId, Response } from './server/request.ts';
 export { startable } from './start/start-class.ts';
 export type { Monitored, RunnableClass } from './start/start-class.ts';
-export type { AwaitStartOptions, StartOptions, StartResult } from './start/start.ts';
+export type { AwaitStartOptions, StartArguments, StartOptions, StartResult } from './start/start.ts';
 export { GenStateMachine, type MachineClass, type StateFunctions } from './state-machine/state-machine.ts';
 export { Action, Transition } from './state-machine/state-machine-types.ts';
 export type {
@@ -73,6 +77,7 @@ export type {
   MachineAction,
   MachineEvent,
   MachineInit,
+  Step,
   StepResult,
 } from './state-machine/state-machine-types.ts';
 export { Supervisor } from './supervisor/supervisor.ts';

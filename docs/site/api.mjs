@@ -13,7 +13,7 @@ import {
 import { apiNavigationFile, pagesRoot, repositoryRoot, siteRoot } from './paths.mjs';
 
 /** With true, a public function, class or method without a docstring fails the build. */
-const REQUIRE_DOCSTRINGS = false;
+const REQUIRE_DOCSTRINGS = true;
 
 const CALLABLE_KINDS = ['Function', 'Class', 'Method'];
 const OTHER_KINDS = ['Variable', 'Interface', 'TypeAlias', 'Property', 'Accessor'];

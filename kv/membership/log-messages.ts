@@ -9,6 +9,7 @@ interface Nodes {
   nodes: readonly string[];
 }
 
+/** The kind of database that holds the data in Postgres or Redis mode. */
 export type BackendKind = 'postgres' | 'redis';
 
 /**

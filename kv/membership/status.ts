@@ -19,11 +19,13 @@ export interface MemberStatus {
   readonly state: 'voting' | 'catching_up' | 'failed' | 'missing';
 }
 
-/** The newest cluster configuration that this node knows. `epoch` increases with every change. */
+/** The newest cluster configuration that this node knows. */
 export interface ConfigStatus {
+  /** The number of the configuration. It increases with every change. */
   readonly epoch: number;
   /** The number of votes, including vacant ones. */
   readonly size: number;
+  /** The number of votes that an operation needs: more than half of `size`. */
   readonly quorum: number;
   readonly members: readonly MemberStatus[];
   /** The last epoch in which keys may have been lost by a force reset or a restart of a memory cluster; else 0. */
@@ -43,6 +45,7 @@ export interface BucketStatus {
 
 /** The cluster as this node sees it. Nodes may disagree, for example during a partition. */
 export interface ClusterStatus {
+  /** The name of this node. */
   readonly node: NodeName;
   /** The id of the cluster; null before this node has joined one. */
   readonly cluster: string | null;
@@ -51,6 +54,7 @@ export interface ClusterStatus {
    * instances, and `hasQuorum` says whether the backend answers.
    */
   readonly backend?: BackendKind;
+  /** The number of votes, including vacant ones. */
   readonly clusterSize: number;
   /** Set in local mode. */
   readonly isLocal?: true;
@@ -63,9 +67,11 @@ export interface ClusterStatus {
    * member. A rolling restart must not stop the next node meanwhile.
    */
   readonly isSettled: boolean;
+  /** The names of the voters. `configuration.members` has their states. */
   readonly members: readonly NodeName[];
   /** The connected non-voting nodes, including this node if it is one. The nodes of CLI commands are not listed. */
   readonly nonVoters: readonly NodeName[];
+  /** The newest configuration that this node knows, or null if it knows none. */
   readonly configuration: ConfigStatus | null;
   readonly buckets: readonly BucketStatus[];
   /** What this node is waiting for, and which nodes have a problem. It is empty when all is well. */

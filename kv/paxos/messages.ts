@@ -16,10 +16,13 @@
  */
 import type { Pid } from '../../runtime/index.ts';
 
-/** Compared in the order of the fields. All are safe integers, and `proposer` is a random number of 53 bits. */
+/** The number of a proposal. Ballots are compared by `epoch`, then `round`, then `proposer`. All are safe integers. */
 export interface Ballot {
+  /** The number of the cluster configuration. */
   readonly epoch: number;
+  /** The proposer's logical clock. */
   readonly round: number;
+  /** Identifies the proposer, which makes the ballot unique. In the store, it is a random number of 53 bits. */
   readonly proposer: number;
 }
 

@@ -22,8 +22,9 @@ import { isCount, listOf, object, optional, type Shape } from '../common/shape.t
 import { ThreadCache } from './thread-cache.ts';
 import { KeyTurn } from '../common/key-queue.ts';
 
-/** A version of a key: its number and its value. */
+/** A version of a key. */
 export interface Version<T = unknown> {
+  /** The version number. */
   readonly ver: number;
   readonly value: T;
 }

@@ -217,7 +217,7 @@ export class LocalNode {
     return node;
   }
 
-  /** The scheduler of the thread that started the node. */
+  /** The scheduler of the thread that started the node. @internal */
   get scheduler(): Scheduler {
     return this.#thread.scheduler;
   }

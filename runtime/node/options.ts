@@ -41,7 +41,12 @@ export interface NodeOptions {
    *
    * With `resolve`, the default host is 127.0.0.1.
    */
-  readonly listen?: { readonly host?: string; readonly port?: number };
+  readonly listen?: {
+    /** The IP address or host name to bind to. */
+    readonly host?: string;
+    /** The TCP port. */
+    readonly port?: number;
+  };
   /**
    * Configures EPMD, Erlang's port mapper, through which nodes find each other by default. With false, no EPMD is used:
    * every node must listen on the same `listen.port` at the host in its name, and only that port has to be open.

@@ -39,6 +39,7 @@ export function isCleanExit(reason: unknown): boolean {
   return reason === Exit.normal || reason === Exit.shutdown || isTagged(reason, Exit.shutdown, 2);
 }
 
+/** The classes of exit reasons that the metrics count. @inline */
 export type ExitKind = 'clean' | 'crashed' | 'killed';
 
 export function kindOfExit(reason: unknown): ExitKind {

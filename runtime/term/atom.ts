@@ -35,10 +35,12 @@ export class Atom<N extends string = string> {
     return (own.#bytes ??= encode(own.name));
   }
 
+  /** Returns the name of the atom. */
   toString(): string {
     return this.name;
   }
 
+  /** Returns the name, so that `JSON.stringify` writes the atom as a string. */
   toJSON(): string {
     return this.name;
   }

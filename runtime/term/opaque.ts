@@ -9,7 +9,9 @@ import { setField } from './set-field.ts';
 export class Port {
   /** The node name as an atom. */
   readonly nodeAtom: Atom;
+  /** The number of the port on its node. */
   readonly id: bigint;
+  /** The incarnation of the node that opened the port. */
   readonly creation: number;
   constructor(node: Atom, id: bigint, creation: number) {
     this.nodeAtom = node;
@@ -22,15 +24,15 @@ export class Port {
     return this.nodeAtom.name;
   }
 
+  /** Returns a string of the form `#Port<node.id>`. */
   toString(): string {
     return `#Port<${this.node}.${this.id}>`;
   }
 }
 
-/**
- * An Erlang closure. It cannot be called from JavaScript, only passed on. `bytes` is its encoding, including the tag.
- */
+/** An Erlang closure. It cannot be called from JavaScript, only passed on. */
 export class Fun {
+  /** The closure in the external term format, including its tag. */
   readonly bytes: Uint8Array;
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
@@ -40,6 +42,7 @@ export class Fun {
 /** A reference to an exported Erlang function: `fun Module:Function/Arity`. It cannot be called from JavaScript. */
 export class ExportFun {
   readonly module: Atom;
+  /** The name of the function. */
   readonly fn: Atom;
   readonly arity: number;
   constructor(module: Atom, fn: Atom, arity: number) {
@@ -49,12 +52,10 @@ export class ExportFun {
   }
 }
 
-/**
- * An Erlang bitstring that is not a whole number of bytes. Only the highest `bits` bits (1 to 7) of the last byte
- * count.
- */
+/** An Erlang bitstring that is not a whole number of bytes. */
 export class BitString {
   readonly bytes: Uint8Array;
+  /** The number of bits that are used in the last byte, from 1 to 7. They are its highest bits. */
   readonly bits: number;
   constructor(bytes: Uint8Array, bits: number) {
     this.bytes = bytes;
@@ -86,6 +87,7 @@ export class Float {
   constructor(value: number) {
     this.value = value;
   }
+  /** Returns the number. */
   valueOf(): number {
     return this.value;
   }

@@ -19,7 +19,9 @@ const THREAD_MASK = THREADS_MAX - 1;
 export class Pid {
   /** The node name as an atom. */
   readonly nodeAtom: Atom;
+  /** Together with `serial`, identifies the process on its node. */
   readonly id: number;
+  /** The second number of the pid. On a quorate node, its lowest 10 bits are the thread of the process. */
   readonly serial: number;
   /** Distinguishes incarnations of the node, so that a pid does not match a process after a restart. */
   readonly creation: number;
@@ -62,10 +64,12 @@ export class Pid {
     return isPid(other) && samePid(this, other);
   }
 
+  /** Returns a string of the form `#Pid<node.id.serial>`. */
   toString(): string {
     return `#Pid<${this.node}.${this.id}.${this.serial}>`;
   }
 
+  /** Returns the result of `toString`, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }

@@ -16,13 +16,17 @@ export const REF_WORDS_MAX = 5;
 export class Ref {
   /** The node name as an atom. */
   readonly nodeAtom: Atom;
+  /** The incarnation of the node that created the reference. */
   readonly creation: number;
-  /** The least significant word. The first three words are separate fields, and any others are in `more`. */
+  /** The least significant word. The first three words are separate fields, and any others are in `more`. @internal */
   readonly word0: number;
+  /** @internal */
   readonly word1: number;
+  /** @internal */
   readonly word2: number;
-  /** The number of words, from 1 to 5. */
+  /** The number of words, from 1 to 5. @internal */
   readonly size: number;
+  /** @internal */
   readonly more: readonly number[] | null;
   #key: string | undefined;
 
@@ -67,10 +71,12 @@ export class Ref {
     return isRef(other) && sameRef(this, other);
   }
 
+  /** Returns a string that consists of the node and the words, such as `#Ref<a@host.1.0.7>`. */
   toString(): string {
     return `#Ref<${this.node}.${this.words.join('.')}>`;
   }
 
+  /** Returns the result of `toString`, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }

@@ -13,6 +13,7 @@ import { RUNTIME_LOG, type ConnectionFields } from '../log-messages.ts';
 import { logTextOf, type EventOf } from '../log-table.ts';
 import { plainText } from '../plain-text.ts';
 
+/** The host and TCP port of a node. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -51,6 +52,7 @@ export function isOutOfDescriptors(reason: CloseReason): boolean {
  */
 export const LOCALLY_BLOCKED: readonly CloseReason[] = ['eacces', 'eperm', 'einval', 'enetdown'];
 
+/** The handlers that a `Transport` calls for the events of one connection. */
 export interface ConnectionEvents {
   /** Called when a dialed connection is established. It is not called for accepted connections. */
   onOpen(): void;
@@ -70,6 +72,7 @@ export const NO_EVENTS: ConnectionEvents = {
   onClose: () => undefined,
 };
 
+/** A byte stream to another node, as `Transport.dial` returns it. */
 export interface Connection {
   /** The peer's address for use in messages, such as `127.0.0.1:4369`. */
   readonly remote: string;
@@ -94,6 +97,7 @@ export interface Connection {
   destroy(): void;
 }
 
+/** A listening socket, as `Transport.listen` returns it. */
 export interface Listener {
   /** The IP address that the listener is bound to, if it is known. */
   readonly host?: string | undefined;

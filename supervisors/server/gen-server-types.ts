@@ -77,12 +77,15 @@ export interface ServerTypes<Requests, Cast, InitArgs> {
   readonly args: InitArgs;
 }
 
+/** The union of the `Call` types that a server handles. */
 export type CallsOf<Server> = Server extends {
   readonly '~types': ServerTypes<infer C extends AnyCall, unknown, unknown>;
 }
   ? C
   : never;
+/** The type of the messages that a server's `handleCast` accepts. */
 export type CastsOf<Server> = Server extends { readonly '~types': ServerTypes<unknown, infer M, unknown> } ? M : never;
+/** The type of the argument of a server's `init`. */
 export type ArgsOf<Server> = Server extends { readonly '~types': ServerTypes<unknown, unknown, infer A> } ? A : never;
 
 /**
@@ -98,7 +101,7 @@ export type After = { readonly timeoutMs: number } | { readonly continue: unknow
 
 export type OutcomeKind = 'ok' | 'reply' | 'noreply' | 'stop' | 'stopReply' | 'stopInit' | 'ignore';
 
-/** The result of a callback, created by `Next`. All kinds share one object shape, because every call allocates one. */
+/** The result of a `GenServer` callback. Create one with `Next`. */
 export class Outcome<Kind extends OutcomeKind = OutcomeKind, State = unknown, Reply = unknown> {
   readonly kind: Kind;
   readonly state: State;

@@ -161,8 +161,11 @@ export interface ServerStatus {
   readonly pid: Pid;
   /** The name of the server's class, or the module of an Erlang server. */
   readonly module: string;
+  /** `suspended` between calls of `suspend` and `resume`, otherwise `running`. */
   readonly status: 'running' | 'suspended';
+  /** The process that started the server with a link, such as its supervisor. Otherwise the server's own pid. */
   readonly parent: Pid;
+  /** Whether `trace` is enabled. For an Erlang server, whether any debug option is set. */
   readonly traced: boolean;
   readonly state: unknown;
 }

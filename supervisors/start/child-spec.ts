@@ -57,22 +57,31 @@ export type StartReturn = Pid | StartResult | Atom | readonly unknown[];
  */
 export type StartFunction = {
   // The method syntax is bivariant, so an implementation may declare specific parameter types.
+  /** Starts the child, linked to the supervisor. */
   start(self: Self, ...extra: readonly unknown[]): StartReturn | Promise<StartReturn>;
 }['start'];
 
 /** Names an exported start function or class. The `StartPlace` fields apply only to a class. */
 export interface ExportedStart extends ModuleStart, StartPlace {}
 
-/** The name, thread and node of a child that is started from a class. The fields are those of `StartOptions`. */
+/** The name, thread and node of a child that is started from a class. */
 export interface StartPlace {
+  /** The name to register before `init` runs: a local name, a `{ via, name }` or a `{ global }` name. */
   readonly name?: ServerName;
+  /**
+   * The thread to run on, or a way to choose it. The class needs `static module = import.meta.url`. Default: the
+   * supervisor's thread.
+   */
   readonly thread?: Placement;
+  /** The node to run on, which must have registered the class with `startable`. Default: the supervisor's node. */
   readonly node?: string | Atom;
 }
 
 /** A class and the argument of its `init`, as produced by `Counter.childSpec(args)`. */
 export interface ClassStart extends StartPlace {
+  /** The class to start, such as a subclass of `GenServer` or `Supervisor`. */
   readonly server: RunnableClass;
+  /** The argument of `init`. */
   readonly args?: unknown;
 }
 

@@ -5,13 +5,13 @@
 import { innerOf } from '../../runtime/internal.ts';
 import type { Self } from '../../runtime/index.ts';
 
-/**
- * Names a function or server class by its module and export, with optional arguments. Unlike a function, it can be sent
- * to another thread. `module` is typically `import.meta.url`.
- */
+/** Names a function or server class by its module and export. Unlike a function, it can be sent to another thread. */
 export interface ModuleStart {
+  /** The URL or specifier of the module, typically `import.meta.url`. */
   readonly module: string;
+  /** The name of the export. */
   readonly exported: string;
+  /** The arguments to pass. Default: none. */
   readonly args?: readonly unknown[];
 }
 

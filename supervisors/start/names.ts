@@ -58,7 +58,9 @@ export interface NameRegistry {
 
 /** A name that the registry `via` resolves. `Registry.via` returns such a name. */
 export interface ViaName {
+  /** The registry that resolves the name. */
   readonly via: NameRegistry;
+  /** The name within the registry. */
   readonly name: unknown;
 }
 
@@ -68,6 +70,7 @@ export interface ViaName {
  * Source: OTP 25, `{global, Name}` in `gen_server`.
  */
 export interface GlobalName {
+  /** The name within the cluster. */
   readonly global: unknown;
 }
 

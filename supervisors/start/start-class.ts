@@ -22,6 +22,7 @@ import { isRegistryName, packName, unpackName, type ServerName, unpackRemoteName
 
 /** A class that can be started as a process, such as a subclass of `GenServer` or `Supervisor`. */
 export interface RunnableClass {
+  /** The name of the class. It is the default id of the class's child spec. */
   readonly name: string;
   /** The `import.meta.url` of the file that exports the class, for starts on other threads. It is not inherited. */
   readonly module?: string;
@@ -124,6 +125,7 @@ function remoteNodeOf(self: Self, { node, thread }: StartOptions): Atom | null {
 /** The result of `startMonitor`: the new process and the reference of the caller's monitor. */
 export interface Monitored<P extends Pid = Pid> {
   readonly pid: P;
+  /** The reference that the DOWN message will carry. */
   readonly ref: Ref;
 }
 

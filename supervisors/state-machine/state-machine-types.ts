@@ -31,6 +31,7 @@ export type MachineEvent<Calls extends AnyCall = Call<unknown, unknown>, Cast = 
 /** An event of any machine, as accepted by `Action.nextEvent`. */
 export type AnyEvent = MachineEvent;
 
+/** The three kinds of timeout of a state machine. @inline */
 export type TimeoutKind = 'stateTimeout' | 'eventTimeout' | 'timeout';
 
 /** An action that accompanies a transition, created by `Action`. Actions run in the order given. */
@@ -100,7 +101,7 @@ export const Action: {
 
 export type StepKind = 'start' | 'ignore' | 'fail' | 'next' | 'keep' | 'keepAll' | 'repeat' | 'repeatAll' | 'stop';
 
-/** As in OTP, a single action does not need a list. */
+/** As in OTP, a single action does not need a list. @inline */
 type Actions = MachineAction | readonly MachineAction[];
 
 /** The result of a state machine callback, created by `Transition`. */

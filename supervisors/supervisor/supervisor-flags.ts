@@ -38,8 +38,9 @@ export interface SupervisorFlags {
   readonly autoShutdown?: AutoShutdown;
 }
 
-/** The result of a supervisor's `init`: the flags, and the child specs in start order. */
+/** The result of a supervisor's `init`: the flags and the children. */
 export interface SupervisorInit extends SupervisorFlags {
+  /** The child specs, in start order. */
   readonly children: readonly ChildSpec[];
 }
 

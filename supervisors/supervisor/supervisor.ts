@@ -39,23 +39,27 @@ import { pidOf, START_OPTIONS, type Starter, type StartArguments } from '../star
 import { checkAutoShutdown, type SupervisorInit } from './supervisor-flags.ts';
 import { stopServer } from '../server/system.ts';
 
-/**
- * A child as listed by `whichChildren`. `id` is undefined for the children of a `simpleOneForOne` supervisor or a
- * `DynamicSupervisor`. `pid` is undefined unless the child is running.
- */
+/** A child as listed by `whichChildren`. */
 export interface ChildInfo {
+  /** The id of the child spec. Undefined for a child of a `simpleOneForOne` supervisor or a `DynamicSupervisor`. */
   readonly id: unknown;
+  /** Undefined unless the child is running. */
   readonly pid: Pid | undefined;
   readonly state: 'running' | 'stopped' | 'restarting';
   readonly type: 'worker' | 'supervisor';
+  /** The `modules` of the child spec, for OTP's release tools. */
   readonly modules: unknown;
 }
 
-/** The result of `countChildren`: the numbers of child specs, running children, supervisors and workers. */
+/** The result of `countChildren`. */
 export interface ChildCount {
+  /** The number of children, whether they are running or not. */
   readonly specs: number;
+  /** The number of running children. */
   readonly active: number;
+  /** The number of children of type `supervisor`. */
   readonly supervisors: number;
+  /** The number of children of type `worker`. */
   readonly workers: number;
 }
 

@@ -27,6 +27,7 @@ export interface HeldLock {
   readonly token: number;
   /** Whether the lock is exclusive rather than shared. Only an exclusive lock can be passed as `holding`. */
   readonly isExclusive: boolean;
+  /** Whether the lock is still held. */
   readonly state: HoldState;
   /**
    * Aborts when the lock is lost, with a `StoreError` of code `lock_lost` as its reason. It also aborts when this node

@@ -30,10 +30,12 @@ export interface NotFound {
   readonly outcome: 'not-applied';
 }
 
-/** The result of a failed `PaxosKV` operation. `outcome` says whether the operation took effect. */
+/** The result of a failed `PaxosKV` operation. */
 export interface Failed {
   readonly ok: false;
+  /** The error code. */
   readonly error: Exclude<StoreErrorCode, 'invalid_value' | 'aborted'>;
+  /** Whether the operation took effect. A retry is safe after `not-applied`. */
   readonly outcome: 'unknown' | 'applied' | 'not-applied';
   readonly message: string;
 }

@@ -9,13 +9,17 @@ export const DURATIONS_MS: readonly number[] = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50
 export interface OperationCount {
   /** `put`, `read` and `change` come from callers. `erase`, `collect` and `settle` are background work. */
   readonly kind: string;
+  /** How the operations ended, such as `ok`, `no_quorum` or `unknown`. */
   readonly outcome: string;
   count: number;
   /** The total number of attempts. It exceeds `count` if operations were retried, for example under contention. */
   attempts: number;
   /** The sum of the latencies in milliseconds. */
   totalMs: number;
-  /** The latency histogram, with the bounds of `DURATIONS_MS`. The counts are not cumulative. */
+  /**
+   * The latency histogram, which is not cumulative. Its upper bounds are 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250,
+   * 1,000 and 5,000 ms, and the last element counts all longer operations.
+   */
   readonly durations: number[];
 }
 

@@ -38,11 +38,13 @@ export interface Readiness {
 
 /** The metrics of one bucket on this node since its proposer started. */
 export interface ProposerMetrics {
+  /** The counts and latencies, with one entry for each combination of kind and outcome. */
   readonly operations: readonly OperationCount[];
   /** A moving average of the round-trip time to the other members, in milliseconds. */
   readonly roundTripMs: number;
   /** The number of entries in this node's table, including tombstones. */
   readonly keys: number;
+  /** The number of deleted keys that have not been purged yet. */
   readonly tombstones: number;
 }
 

@@ -6,6 +6,7 @@ export interface ScheduleStatus {
   readonly name: string;
   /** The cron expression, the interval in milliseconds, or the date as an ISO string. */
   readonly when: string | number;
+  /** The time zone in which the cron expression is evaluated. */
   readonly timeZone: string;
   readonly isPaused: boolean;
   /** The time of the next tick. Null if the schedule is paused or has no more ticks. */
@@ -17,20 +18,25 @@ export interface ScheduleStatus {
   readonly past: readonly PastTick[];
 }
 
-/** A tick that an instance has claimed and not finished. `tick` and `attempt` are as in `ScheduledRun`. */
+/** A tick that an instance has claimed and not finished. */
 export interface RunningTick {
+  /** The id of the tick, as in `ScheduledRun.tick`. */
   readonly tick: string;
+  /** The node that runs the job. */
   readonly node: string;
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   readonly startedAt: Date;
 }
 
-/** A tick that has ended. `tick` and `attempt` are as in `ScheduledRun`. */
+/** A tick that has ended. */
 export interface PastTick {
+  /** The id of the tick, as in `ScheduledRun.tick`. */
   readonly tick: string;
   readonly outcome: Outcome;
   /** The node that ran the job. Like `startedAt`, it is null if the tick did not run. */
   readonly node: string | null;
+  /** The number of the last attempt, or 0 if the tick never started. */
   readonly attempt: number;
   readonly startedAt: Date | null;
   readonly endedAt: Date;

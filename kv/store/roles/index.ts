@@ -2,3 +2,4 @@
 export { PaxosRoles } from './paxos-roles.ts';
 export type { Chosen, InstanceStatus, NotEnough, Phase1Result, Phase2Result } from './roles.ts';
 export type { AcceptorAddress, ServedAcceptor } from './servers.ts';
+export type { Ballot } from '../../paxos/messages.ts';

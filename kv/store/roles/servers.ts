@@ -17,6 +17,7 @@ const REPLY_TIMEOUT_MS = 2000;
 export interface ServedAcceptor {
   readonly host: string;
   readonly port: number;
+  /** The acceptor that the server exposes. Pass it to `PaxosRoles.statusOf` to inspect its state. */
   readonly acceptor: Acceptor;
   /** Stops the server and closes its connections. Resolves when the port is free. */
   close(): Promise<void>;
@@ -24,6 +25,7 @@ export interface ServedAcceptor {
 
 /** The address of an acceptor that `serveAcceptors` has started. */
 export interface AcceptorAddress {
+  /** The TCP port of the acceptor. */
   readonly port: number;
   /** Default: `127.0.0.1`. */
   readonly host?: string;

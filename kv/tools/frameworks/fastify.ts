@@ -12,7 +12,9 @@ declare module 'fastify' {
 
 /** The part of a `FastifyInstance` that the plugin uses. */
 export interface FastifyApp {
+  /** Adds a property to the Fastify instance. */
   decorate(name: string, value: unknown): unknown;
+  /** Registers a function that runs when the Fastify instance closes. */
   addHook(name: 'onClose', hook: () => Promise<void>): unknown;
 }
 

@@ -13,7 +13,13 @@ export const QUORATE: unique symbol = Symbol.for('quorate');
 export interface QuorateDynamicModule {
   module: typeof QuorateModule;
   global: true;
-  providers: { provide: symbol; inject?: symbol[]; useFactory: (quorate: Quorate) => unknown }[];
+  /** The provider of `QUORATE`, and the provider that stops the node on shutdown. */
+  providers: {
+    provide: symbol;
+    inject?: symbol[];
+    /** Creates the provided value. */
+    useFactory: (quorate: Quorate) => unknown;
+  }[];
   exports: symbol[];
 }
 

@@ -4,6 +4,10 @@ import { claimTick } from './claim-tick.ts';
 
 /** The part of node-cron's `RunCoordinator` that quorate implements. */
 export interface RunCoordinator {
+  /**
+   * Claims a tick, and resolves to true if this instance is to run it. `key` is the task's name and the planned time,
+   * and `ttlMs` is how long to wait for a quorum.
+   */
   shouldRun(key: string, ttlMs: number): Promise<boolean>;
 }
 

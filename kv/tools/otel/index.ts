@@ -17,12 +17,16 @@ interface Observer<Instrument> {
 
 /** The part of a `Meter` from `@opentelemetry/api` that `observeMetrics` uses. */
 export interface ObservingMeter<Instrument> {
+  /** Creates the instrument for a metric that only increases. */
   createObservableCounter(name: string, options: Description): Instrument;
+  /** Creates the instrument for a metric that can increase and decrease. */
   createObservableGauge(name: string, options: Description): Instrument;
+  /** Registers the callback that reports the values of `instruments` at each collection. */
   addBatchObservableCallback(
     callback: (observer: Observer<Instrument>) => Promise<void>,
     instruments: Instrument[],
   ): void;
+  /** Unregisters a callback of `addBatchObservableCallback`. */
   removeBatchObservableCallback(
     callback: (observer: Observer<Instrument>) => Promise<void>,
     instruments: Instrument[],

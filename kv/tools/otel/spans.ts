@@ -44,14 +44,17 @@ interface Getter {
 
 /** The part of `@opentelemetry/api` that `traceCalls` uses. Pass the module itself. */
 export interface TracingApi {
+  /** OpenTelemetry's context API. @internal */
   readonly context: {
     active(): Context;
     with<T>(context: Context, fn: () => T): T;
   };
+  /** OpenTelemetry's propagation API. @internal */
   readonly propagation: {
     inject(context: Context, carrier: object): void;
     extract(context: Context, carrier: object, getter: Getter): Context;
   };
+  /** OpenTelemetry's trace API. @internal */
   readonly trace: {
     getTracer(name: string): {
       startSpan(

@@ -1,5 +1,5 @@
 /**
- * `quorate/testing`: a cluster of real nodes inside the test process, with virtual time and without sockets, files or
+ * `quorate/test`: a cluster of real nodes inside the test process, with virtual time and without sockets, files or
  * threads.
  *
  * Only the machines are simulated: their clocks, disks and connections. The nodes run the production code with

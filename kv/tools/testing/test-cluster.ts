@@ -67,7 +67,9 @@ let openCluster: TestCluster | null = null;
  * `badarg` if it is not in this cluster. Methods that advance time reject with `closed` after `close`.
  */
 export class TestCluster {
+  /** The seed of this run. Pass it as the option `seed` to repeat the run. */
   readonly seed: number;
+  /** The nodes of the cluster, including those that are down. */
   readonly nodes: TestNodes;
   /** Returns a number in [0, 1) that is determined by the seed. Use it for a test's own random choices. */
   readonly random: () => number;
@@ -254,6 +256,7 @@ export class TestCluster {
     return this.#closed;
   }
 
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

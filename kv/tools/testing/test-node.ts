@@ -37,6 +37,7 @@ export class TestNode {
     this.#cluster = cluster;
   }
 
+  /** Whether the node is running. */
   get isUp(): boolean {
     return this.#site.quorate !== null;
   }
