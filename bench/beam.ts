@@ -33,7 +33,8 @@ export async function runOnBeam(
 ): Promise<number[]> {
   const options = [...(schedulers === 'one' ? ['+S', '1:1'] : []), '+P', '1000000'];
   const values = await runErlang(source, `run(${rounds}, ${work})`, { options });
-  if (!Array.isArray(values) || values.length !== rounds) throw new Error(`erl printed ${JSON.stringify(values)}`);
+  if (!Array.isArray(values) || values.length !== rounds)
+    throw new Error(`expected ${rounds} results, but erl printed ${JSON.stringify(values)}`);
   return values as number[];
 }
 

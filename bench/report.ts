@@ -50,7 +50,7 @@ function formatCase(result: CaseResult): string[] {
   return lines;
 }
 
-/** Figures with the same `@level` suffix share a line. */
+/** Formats the figures of one variant. Figures with the same `@level` suffix share a line. */
 function formatFigures(label: string, figures: Readonly<Record<string, FigureResult>>): string[] {
   const levels = new Map<string, string[]>();
   for (const [name, figure] of Object.entries(figures)) {

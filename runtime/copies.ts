@@ -73,7 +73,10 @@ export function describeCopies(): string {
   return `. The cause may be another copy of the library: quorate is loaded ${places.length} times, from ${distinctPlaces().join(' and from ')}. ${remedy()}`;
 }
 
-/** A CommonJS bundle has no `import.meta`, so its location is only a URL scheme. */
+/**
+ * Lists the locations from which the library was loaded. A CommonJS bundle has no `import.meta`, so its location is
+ * only a URL scheme.
+ */
 function distinctPlaces(): string[] {
   return [...new Set(places)].map((place) => (place === 'quorate:' ? 'this bundle' : place));
 }

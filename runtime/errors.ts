@@ -95,7 +95,10 @@ export type ErrorFactory<T extends ErrorTable> = <K extends keyof T>(
   cause?: unknown,
 ) => QuorateError;
 
-/** `details` contains the fields and `condition`, which distinguishes errors that share a code. */
+/**
+ * Builds an error from its template in `table`. `details` contains the fields and `condition`, which distinguishes
+ * errors that share a code.
+ */
 export function renderError<T extends ErrorTable, K extends keyof T>(
   table: T,
   condition: K,

@@ -186,7 +186,10 @@ export async function makeDirectory(path: string): Promise<void> {
   unsynced.delete(path);
 }
 
-/** A dangling link may point to a volume that is not mounted yet, so it must not count as an empty directory. */
+/**
+ * Rejects if the path leads through a dangling symbolic link. Such a link may point to a volume that is not mounted
+ * yet, so it must not count as an empty directory.
+ */
 async function assertNoDeadLink(path: string): Promise<void> {
   if (dirname(path) === path || (await isDirectory(path))) return;
   const target = await io.readlink(path).catch(() => null);

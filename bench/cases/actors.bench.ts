@@ -21,7 +21,10 @@ interface Setup {
   readonly keys: ReadonlyMap<string, string>;
 }
 
-/** This process is the first node and makes all calls. With `isHost: false`, it runs none of the actors. */
+/**
+ * Returns a variant for Paxos mode and a variant for Postgres mode. This process is the first node and makes all calls.
+ * With `isHost: false`, it runs none of the actors.
+ */
 function inBothModes(measure: (setup: Setup) => Promise<Samples>, { isHost = true } = {}): Variant[] {
   const run = async (size: Size, mode: { readonly postgres?: string }): Promise<Samples> => {
     const counters = registerCounters(isHost);
@@ -53,7 +56,8 @@ async function driveCounter(size: Size, callers: number, increment: () => Promis
   let calls = 0;
   const load = await driveWarm(size, callers, () => (calls++, increment()));
   const count = await increment();
-  if (count !== calls + 1) throw new Error(`the counter is at ${count} after ${calls + 1} calls`);
+  if (count !== calls + 1)
+    throw new Error(`increments were lost or repeated: the counter is ${count} after ${calls + 1} calls`);
   return load;
 }
 
@@ -62,7 +66,7 @@ function driveActor({ size, counters, keys }: Setup, callers: number): Promise<L
   return driveCounter(size, callers, () => counters.get(keys.get(memberName(2)) as string).increment());
 }
 
-/** Each caller has its own connection and uses a prepared statement. */
+/** The baseline: increments one Postgres row. Each caller has its own connection and uses a prepared statement. */
 function postgresRow(callers: number, toSamples: (load: Load) => Samples): Variant {
   const update = { name: 'increment', text: 'UPDATE counters SET count = count + 1 WHERE id = 1 RETURNING count' };
   const run = async (size: Size): Promise<Samples> => {
@@ -105,7 +109,10 @@ async function activate(counters: Actors<Counter>, prefix: string, count: number
   return keys;
 }
 
-/** The stored records are on the system threads, so they are not counted. They also exist while an actor sleeps. */
+/**
+ * Measures the memory of active actors. Their stored records are not counted, because those are on the system threads
+ * and also exist while an actor sleeps.
+ */
 async function measureMemory({ size, counters, keys }: Setup): Promise<Samples> {
   const count = size.of(ACTIVE, 100);
   const measure = async (): Promise<{ hosts: number; caller: number }> => {
@@ -119,7 +126,10 @@ async function measureMemory({ size, counters, keys }: Setup): Promise<Samples> 
   return { host: [(after.hosts - before.hosts) / count], caller: [(after.caller - before.caller) / count] };
 }
 
-/** On one machine, the other nodes can tell that the OS process is gone, so they need not wait for its lease. */
+/**
+ * Measures how long the actors take to respond again after a node is killed. On one machine, the other nodes can tell
+ * that the OS process is gone, so they need not wait for its lease.
+ */
 async function measureFailover({ size, cluster, counters }: Setup): Promise<Samples> {
   const keys = await activate(counters, 'active', size.of(ACTIVE, 100));
   const startMs = performance.now();

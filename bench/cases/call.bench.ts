@@ -23,7 +23,7 @@ async function callOurs(size: Size, callers: number, implicitSelf: boolean): Pro
     expected += each * callers;
   });
   const count = await node.run((self) => GenServer.call(server, 0, { self }));
-  if (count !== expected) throw new Error(`${expected} calls, but the counter is ${count}`);
+  if (count !== expected) throw new Error(`expected the counter to be ${expected}, but it is ${count}`);
   await node.stop();
   return { rate };
 }

@@ -16,7 +16,7 @@ async function measureCodec(size: Size, value: unknown, roundTrip: (value: unkno
     for (let i = 0; i < batch; i++) last = roundTrip(value);
   });
   if (!Array.isArray(last) || last.length !== 3 || last[1] !== 42)
-    throw new Error(`the decoded value is ${String(last)}`);
+    throw new Error(`decoding returned an unexpected value: ${String(last)}`);
   return { rate };
 }
 

@@ -41,7 +41,10 @@ type Start = () => Promise<LockService>;
 
 const ours: Start = () => startOurs(IN_MEMORY, 'exclusive');
 
-/** Every caller has its own key, so it never waits for a lock. */
+/**
+ * Returns a variant that acquires and releases locks in a loop. Every caller has its own key, so it never waits for a
+ * lock.
+ */
 function cycles(name: string, start: () => Promise<LockCycles>, missing: Variant['missing'] = () => null): Variant {
   const run = async (size: Size): Promise<Samples> => {
     const service = await start();

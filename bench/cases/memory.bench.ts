@@ -19,7 +19,8 @@ async function memoryOfMany(size: Size, implicitSelf: boolean): Promise<Samples>
     if (i % 1000 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await new Promise((resolve) => setImmediate(resolve));
-  if (node.scheduler.processCount !== count) throw new Error(`${node.scheduler.processCount} processes are alive`);
+  if (node.scheduler.processCount !== count)
+    throw new Error(`expected ${count} live processes, but found ${node.scheduler.processCount}`);
   const resident = process.resourceUsage().maxRSS * 1024;
   for (const pid of pids) node.send(pid, 'go');
   for (let turn = 0; turn < 1000 && node.scheduler.processCount > 0; turn++)
@@ -40,7 +41,7 @@ async function memoryOurs(size: Size, implicitSelf: boolean): Promise<Samples> {
   for (let turn = 0; turn < count / 1000 + 2; turn++) await new Promise((resolve) => setImmediate(resolve));
   const bytes = (usedBytes() - before) / count;
   const alive = node.scheduler.processCount;
-  if (alive !== count + 1000) throw new Error(`${alive} processes are alive`);
+  if (alive !== count + 1000) throw new Error(`expected ${count + 1000} live processes, but found ${alive}`);
   await node.stop();
   return { each: [bytes] };
 }

@@ -37,7 +37,7 @@ async function askBatch(self: Self, other: Pid, trips: number): Promise<void> {
     self.send(other, i);
     value = await self.receive();
   }
-  if (value !== trips - 1) throw new Error(`the last answer was ${String(value)}`);
+  if (value !== trips - 1) throw new Error(`expected the last reply to be ${trips - 1}, but it was ${String(value)}`);
   batchDone();
 }
 
@@ -62,7 +62,7 @@ async function pingPongBare(size: Size): Promise<Samples> {
       wakeAnswerer(i);
       last = await answer;
     }
-    if (last !== trips - 1) throw new Error(`the last answer was ${last}`);
+    if (last !== trips - 1) throw new Error(`expected the last reply to be ${trips - 1}, but it was ${last}`);
   });
   return { rate };
 }

@@ -48,7 +48,8 @@ async function driveGets(size: Size, start: () => Promise<Store>): Promise<Sampl
   await Promise.all(Array.from({ length: keys }, (_, i) => store.put(`key ${i}`, String(i))));
   const samples = await driveLevels(size, async (i) => {
     const value = await store.get(`key ${i % keys}`);
-    if (value !== String(i % keys)) throw new Error(`get of key ${i % keys}: ${JSON.stringify(value)}`);
+    if (value !== String(i % keys))
+      throw new Error(`the get of key ${i % keys} returned the wrong value: ${JSON.stringify(value)}`);
   });
   await store.stop();
   return samples;
@@ -59,7 +60,8 @@ function putContended(cluster: Cluster): Request {
   return async (i) => {
     cluster.contend(`key ${i}`);
     const put = await PaxosKV.put(`key ${i}`, 1);
-    if (!put.ok || (put.value !== 1 && put.value !== 2)) throw new Error(`put of key ${i}: ${JSON.stringify(put)}`);
+    if (!put.ok || (put.value !== 1 && put.value !== 2))
+      throw new Error(`the put of key ${i} had an unexpected result: ${JSON.stringify(put)}`);
   };
 }
 

@@ -17,7 +17,10 @@ const FLOOD = 20_000;
 const CALLERS = 100;
 const CALLS_EACH = 20;
 
-/** `threads` applies to both nodes. With 0, the application shares its thread with the sockets. */
+/**
+ * Measures messages between two quorate nodes. `threads` applies to both nodes. With 0, the application shares its
+ * thread with the sockets.
+ */
 async function wireOurs(size: Size, threads: number): Promise<Samples> {
   const peer = await forkPeer('dist-peer.js', [JSON.stringify({ threads, implicitSelf: false })]);
   const node = await LocalNode.start({

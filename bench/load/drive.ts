@@ -30,7 +30,7 @@ export async function driveWarm(size: Size, callers: number, request: Request): 
   return summarizeLoad(done, start, size.of(MEASURE_MS / WINDOWS, Infinity));
 }
 
-/** Every caller makes at least one request, even if `lengthMs` is 0. */
+/** Runs concurrent callers for `lengthMs`. Every caller makes at least one request, even if `lengthMs` is 0. */
 export async function driveFor(lengthMs: number, callers: number, request: Request): Promise<Completed[]> {
   const done: Completed[] = [];
   const end = performance.now() + lengthMs;

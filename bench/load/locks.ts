@@ -77,7 +77,7 @@ export async function startBareRounds(): Promise<LockService> {
     async handOver(_key, ending) {
       await pause(QUEUED_MS);
       const startedMs = performance.now();
-      // The release request to the holder and its reply together count as one round.
+      // One round trip stands for asking the holder to release the lock, and for its reply.
       await (ending === 'killed' ? floor.kill() : floor.round());
       await cycle();
       return (performance.now() - startedMs) * 1000;
@@ -158,7 +158,7 @@ export async function startEtcdLocks(): Promise<LockService> {
   return leaseService(lock, () => etcd.stop());
 }
 
-/** A lock is a row with an expiry time, so it survives a restart of the server. */
+/** Starts locks on a Postgres table. A lock is a row with an expiry time, so it survives a restart of the server. */
 export async function startRowLocks(): Promise<LockCycles> {
   const pool = await startPool('locks (key text PRIMARY KEY, owner int, expires timestamptz)');
   const acquire = `INSERT INTO locks VALUES ($1, $2, now() + interval '${TTL_MS} ms') ON CONFLICT (key)
@@ -192,7 +192,7 @@ export async function startAdvisoryLocks(): Promise<LockCycles> {
   };
 }
 
-/** No locks, only the two synced writes to three processes that a durable lock needs. */
+/** Starts the lower bound for a durable lock: two synced writes to three OS processes, without any locking. */
 export async function startBareWrites(): Promise<LockCycles> {
   const copies = await startCopies(createDirectory());
   return { cycle: (key) => copies.put(key, 'held').then(() => copies.put(key, 'free')), stop: () => copies.stop() };

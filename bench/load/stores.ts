@@ -24,7 +24,8 @@ export interface ReplicatedStore extends Store {
 const ours: Pick<Store, 'put' | 'get'> = {
   async put(key, value) {
     const result = await PaxosKV.put(key, value);
-    if (!result.ok || result.value !== value) throw new Error(`put of ${key}: ${JSON.stringify(result)}`);
+    if (!result.ok || result.value !== value)
+      throw new Error(`the put of ${key} had an unexpected result: ${JSON.stringify(result)}`);
   },
   async get(key) {
     const result = await PaxosKV.get(key);

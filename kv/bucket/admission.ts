@@ -35,7 +35,10 @@ export function sizeOf(operation: Operation): number {
   return sizes.get(operation) ?? 0;
 }
 
-/** A key weighs more than a value, because it is also hashed and compared at each step. */
+/**
+ * Estimates the cost of an operation. A key weighs more than a value, because it is also hashed and compared at each
+ * step.
+ */
 function weightOf(operation: Operation): number {
   return sizeOf(operation) + 4 * operation.key.length;
 }

@@ -60,7 +60,10 @@ export { BucketSupervisor };
 
 const RESTARTS = { strategy: 'oneForOne', intensity: 5, periodMs: 5000 } as const;
 
-/** In Postgres and Redis mode the backend keeps the keys, so the tree has no acceptor. */
+/**
+ * Returns the supervision tree of a bucket. In Postgres and Redis mode the backend keeps the keys, so the tree has no
+ * acceptor.
+ */
 function bucketTree(shared: BucketContext, isExternal: boolean): SupervisorInit {
   const { bucket } = shared;
   const learner: ChildSpec = {
@@ -95,7 +98,9 @@ export function checkBucketOptions(options: BucketOptions): CheckedBucketOptions
   return { ...options, bucket };
 }
 
-/** The tables are on the system thread, so the bucket runs there. */
+/**
+ * Returns the name and thread of a bucket's supervisor. The tables are on the system thread, so the bucket runs there.
+ */
 function startOptions({ bucket, name = bucket, env }: CheckedBucketOptions): {
   name?: string;
   thread?: Placement;

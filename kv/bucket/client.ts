@@ -72,7 +72,7 @@ export function isBucketRunning(scheduler: Scheduler, bucket: string): boolean {
   return names.some((name) => scheduler.whereis(name) !== undefined);
 }
 
-/** Null if the bucket's proposer is not running. */
+/** Returns this thread's client for a bucket, or null if the bucket's proposer is not running. */
 function clientOf(scheduler: Scheduler, bucket: string): StoreClient | null {
   let known = clients.get(scheduler);
   if (known === undefined) clients.set(scheduler, (known = new Map()));

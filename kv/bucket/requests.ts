@@ -137,7 +137,10 @@ function changeOf(request: ChangeRequest): Change {
   }
 }
 
-/** A cell records the ballot that created it, so a put created the key if that ballot is one of its own. */
+/**
+ * Creates a put that also reports whether it created the key. A cell records the ballot that created it, so a put
+ * created the key if that ballot is one of its own.
+ */
 function createClaim(
   key: string,
   value: string,

@@ -79,7 +79,10 @@ export abstract class StoreServer<State, Requests extends AnyCall, Cast, InitArg
   }
 }
 
-/** A problem with the data directory is for the operator to fix, so the start fails without a crash report. */
+/**
+ * Converts a `StateError` into a failed start. A problem with the data directory is for the operator to fix, so the
+ * start fails without a crash report.
+ */
 function refuseStart(error: unknown): InitResult<never> {
   if (!(error instanceof StateError)) throw error;
   return Next.fail(tuple2(Exit.shutdown, error));

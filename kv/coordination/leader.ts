@@ -178,14 +178,20 @@ async function* observeHolders<T>(
   }
 }
 
-/** A holder without data is an operator who has removed the leader, so it is reported as no leader. */
+/**
+ * Describes the leader that holds an election's lock. A holder without data is an operator who has removed the leader,
+ * so it is reported as no leader.
+ */
 function infoOf<T>(holder: QueueEntry | null): LeaderInfo<T> | null {
   if (holder === null || holder.data === null) return null;
   const value = decodeValue(Buffer.from(holder.data as Uint8Array).toString('latin1')) as T;
   return { value, node: holder.pid.node, token: holder.token as number };
 }
 
-/** The queue holds the value as bytes, so other candidates copy it without decoding it. @throws `invalid_value` */
+/**
+ * Encodes a candidate's value. The queue holds the value as bytes, so other candidates copy it without decoding it.
+ * @throws `invalid_value`
+ */
 function encodeLeaderValue(operation: string, value: unknown): Uint8Array {
   const encoded = unwrapChecked(operation, encodeValue(value));
   if (encoded.length <= VALUE_BYTES_LIMIT) return new Uint8Array(Buffer.from(encoded, 'latin1'));

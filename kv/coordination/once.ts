@@ -105,7 +105,7 @@ export async function once<T>(
   }
 }
 
-/** Every caller in the cluster waits for the function, so one that takes long is logged. */
+/** Runs `fn`, and logs if it takes long, because every caller in the cluster waits for it. */
 async function runReported<T>(at: Scheduler, name: unknown, fn: () => T | PromiseLike<T>): Promise<T> {
   const since = new Date(at.env.systemTime()).toISOString();
   const timer = at.env.setTimer(STUCK_MS, () => log(at, { code: 'once_stuck', key: describeValue(name), since }), true);
@@ -116,7 +116,7 @@ async function runReported<T>(at: Scheduler, name: unknown, fn: () => T | Promis
   }
 }
 
-/** The result is stored as `{ value }`, because a register cannot contain null. */
+/** Returns the stored result. The result is stored as `{ value }`, because a register cannot contain null. */
 function unbox<T>(stored: Versioned): T {
   return (stored.value as { readonly value: T }).value;
 }

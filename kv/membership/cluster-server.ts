@@ -145,7 +145,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     return replica;
   }
 
-  /** The service keeps answering while the tables are read. The node's other processes, and so its locks, continue. */
+  /**
+   * Opens the tables of the replica that this node takes over. The service keeps answering while the tables are read.
+   * The node's other processes, and so its locks, continue.
+   */
   async #takeOver(replica: Replica): Promise<void> {
     if (this.self.signal.aborted) return;
     const failure = await replica.openTables(this.#onDiskError).then(
@@ -205,7 +208,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     await this.#step({ kind: 'tick' });
   }
 
-  /** Only quorate nodes may use the names of the cluster. The runtime answers with the reasons of failed dials. */
+  /**
+   * Reserves the names of the cluster's nodes with the runtime. Only quorate nodes may use the names of the cluster.
+   * The runtime answers with the reasons of failed dials.
+   */
   async #reserveNames(): Promise<void> {
     const { peers, unreachable } = this.#state;
     const names = [...dialedNames(this.#state)];

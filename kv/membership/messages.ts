@@ -171,7 +171,7 @@ export function peerTerm(from: Pid, message: PeerMessage): unknown {
   return tuple(PROTOCOL_VERSION, MEMBERSHIP, from, message);
 }
 
-/** Null for any other message. Throws `bad_frame`. */
+/** Parses a membership message of a peer, or returns null for any other message. Throws `bad_frame`. */
 export function readPeerTerm(term: unknown): { readonly from: Pid; readonly message: PeerMessage } | null {
   if (!isTuple(term) || term.length !== 4 || typeof term[0] !== 'number' || !isPid(term[2])) return null;
   const [version, , from, body] = term;

@@ -70,7 +70,11 @@ export function assertDataDir(path: string | null | undefined): void {
   if (/^~(\/|$)/.test(path ?? '')) throw invalidOption('dataDir', 'a path without ~, which only a shell expands', path);
 }
 
-/** `looksUp`: the peers are looked up while the node runs. @throws `badarg` */
+/**
+ * Validates the options and applies the defaults. `looksUp` means that the peers are looked up while the node runs.
+ *
+ * @throws `badarg`
+ */
 export function checkClusterOptions(nodeName: NodeName, options: Given, looksUp = false): CheckedClusterOptions {
   const { clusterSize = 3, dataDir, bootstrap, replaceAfterMs = 20_000 } = options;
   if (!Number.isInteger(clusterSize) || clusterSize < 1 || clusterSize > VOTERS_MAX)

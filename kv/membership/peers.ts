@@ -47,7 +47,10 @@ export function onDown(state: State, name: NodeName): void {
   if (peer !== undefined) Object.assign(peer, { status: null, answers: 0, summaryAndAnswer: '' });
 }
 
-/** In local mode, the next voter may appear with the member's id before the connection to the previous one closes. */
+/**
+ * Treats a peer as down if it has the voter's id under another name. In local mode, the next voter may appear with the
+ * member's id before the connection to the previous one closes.
+ */
 export function dropFormerVoter(state: State, voter: Member): void {
   for (const { name, status } of state.peers.values())
     if (status?.id === voter.id && name !== voter.name) onDown(state, name);

@@ -134,7 +134,10 @@ function planBootstrap(facts: Facts): Plan {
   return { ...propose(step, me), delayMs: delayMs + namesOf(electorate).indexOf(me.name) * TURN_MS };
 }
 
-/** No step is taken until the current configuration has enough complete members. */
+/**
+ * Plans the recovery of a configuration that may lack complete members. No step is taken until the current
+ * configuration has enough complete members.
+ */
 function planRecovery(roster: Roster, { leaseMs }: Facts): Plan {
   const { config, electorate } = roster;
   const behind = roster.nodesThatAre('behind');
@@ -223,7 +226,10 @@ function planVacancy(roster: Roster): Plan {
   return roster.vacancies > new Set(awaited).size ? add(roster, candidate) : null;
 }
 
-/** A member is overdue only if all other members say so. One broken link must not cost it its vote. */
+/**
+ * Plans the replacement of a member that is stopping or overdue. A member is overdue only if all other members report
+ * so, because one broken connection must not cost it its vote.
+ */
 function planSuccession(roster: Roster): Plan {
   const {
     electorate,

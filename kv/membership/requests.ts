@@ -106,7 +106,10 @@ function destroyOutcome({ proposed }: State, roster: Roster, bucket: string, sin
   return nodes.length > 0 ? refusal('bucket_running', { bucket, nodes }) : PENDING;
 }
 
-/** This node takes the step alone. It waits first, so that lock holders on partitioned nodes have stopped (10.8). */
+/**
+ * Advances a request for a forced reset. This node takes the step alone. It waits first, so that lock holders on
+ * partitioned nodes have stopped (10.8).
+ */
 function forceOutcome(
   state: State,
   open: OpenRequest,

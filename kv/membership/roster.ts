@@ -70,7 +70,7 @@ export class Roster {
     return this.config.members.find((member) => member.name === name);
   }
 
-  /** Null for a node that is not a member. */
+  /** Returns the state of a member, or null for a node that is not a member. */
   standingOf(member: Member): Standing | null {
     if (!hasMember(this.config, member.id)) return null;
     const node = this.nodeOf(member);

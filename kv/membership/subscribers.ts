@@ -22,7 +22,10 @@ export class Subscribers {
     this.#self = self;
   }
 
-  /** `known` is the status that the process already has. */
+  /**
+   * Subscribes a process to the cluster status or to the view of a bucket. `known` is the status that the process
+   * already has.
+   */
   add(pid: Pid, bucket: string | null, known: unknown = null): void {
     if (!this.#all.has(pid.key)) this.#self.monitor(pid);
     this.#all.set(pid.key, { pid, bucket, last: known });
@@ -32,7 +35,7 @@ export class Subscribers {
     this.#all.delete(key);
   }
 
-  /** `viewOf` is null if no bucket subscribes. */
+  /** Notifies each subscriber whose status or view has changed. `viewOf` is null if no bucket subscribes. */
   update(status: ClusterStatus, viewOf: ((bucket: string) => BucketView) | null): void {
     for (const subscriber of this.#all.values()) {
       const view = subscriber.bucket === null || viewOf === null ? null : viewOf(subscriber.bucket);

@@ -66,7 +66,10 @@ export class TransferServer {
     this.#replica = replica;
   }
 
-  /** Null if this node cannot serve as that source. */
+  /**
+   * Answers a query of a state transfer. Returns null if this node's state is not what the client expects of its
+   * source.
+   */
   answer(client: Pid, expected: Expectation, query: TransferQuery): TransferAnswer | null {
     const { storage, saved } = this.#replica;
     // Tables that have just been recovered may still include a destroyed one, until they adopt the configuration.

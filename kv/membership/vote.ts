@@ -55,7 +55,7 @@ export function driveVote(state: State, context: Context): void {
 /** Returns when the next round is due. */
 function noteIntent(state: State, nowMs: number): number {
   const proposal = readyProposal(state);
-  // An accepted value may be decided by the next round of any node, however much later. So it is finished now.
+  // A later round of any node could decide an accepted value at an unexpected time, so this node completes the round.
   const hasAccepted = state.hard.vote.accepted !== null && isInElectorate(state, state.hard.name);
   const key = `${epochOf(state)} ${proposal?.step.kind ?? 'accepted'}`;
   if (proposal === null && !hasAccepted) state.intent = null;
@@ -101,7 +101,10 @@ function countVote(state: State, round: Round, voter: MemberId, vote: Vote, cont
   requestVotes(state, round, context);
 }
 
-/** Null if the plan has changed since the round began, so that its delay has not passed. */
+/**
+ * Returns the configuration that this node proposes. Null if the plan has changed since the round began, so that its
+ * delay has not passed.
+ */
 function proposedConfig(state: State, context: Context): ClusterConfig | null {
   const { config, storage } = state.hard;
   const step = readyProposal(state)?.step;

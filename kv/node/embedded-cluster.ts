@@ -48,7 +48,7 @@ export class EmbeddedCluster extends GenServer<Children, AnyCall, never, unknown
     return Next.ok({ service, locks: await Supervisor.startLink({ children, intensity: 5 }, { self }) });
   }
 
-  /** The child has logged its own crash, so this process exits without a second report. */
+  /** Stops when a child exits. The child has logged its own crash, so this process exits without a second report. */
   override handleInfo(message: unknown, children: Children): CastResult<Children> {
     const isChildExit =
       isExit()(message) && (message.pid.equals(children.service) || message.pid.equals(children.locks));

@@ -28,6 +28,8 @@ const isDescription = object({
 });
 
 /**
+ * Returns the `Incarnation` with which this node describes itself and detects that another node's OS process has ended.
+ *
  * With `leavesChildren`, work under the node's locks can outlive its OS process, so the end of that process proves
  * nothing. `isNeighbor` must confirm that a node with a loopback name is on this machine, because two machines can
  * describe their process tables alike. The default suits a cluster whose nodes must all be connected.

@@ -13,7 +13,10 @@ export class Stopping {
     this.#node = node;
   }
 
-  /** `endsProgram` means that the OS process exits after the shutdown, because of a signal or an `Application`. */
+  /**
+   * Marks the node as stopping. `endsProgram` means that the OS process exits after the shutdown, because of a signal
+   * or an `Application`.
+   */
   begin(endsProgram: boolean): void {
     this.#endsProgram ||= endsProgram;
     this.#controller.abort();

@@ -169,7 +169,10 @@ function bindAt(given: Bind | Lifetime | null, b: Ballot): Bind | null {
   return given === null || 'life' in given ? given : withLife(given, b);
 }
 
-/** The fields are listed because, on Node.js 20, a spread followed by another field takes as long as a whole vote. */
+/**
+ * Returns the lifetime with `life` added. The fields are listed because, on Node.js 20, a spread followed by another
+ * field takes as long as a whole vote.
+ */
 export function withLife({ pid, node, key, until, anchor }: Lifetime, life: Ballot): Bind {
   return anchor === undefined ? { pid, node, key, until, life } : { pid, node, key, until, anchor, life };
 }

@@ -160,7 +160,10 @@ function inherit(own: Entry | undefined, chosen: Choice, held: readonly Holding[
   };
 }
 
-/** After a reset, a member may have lost its copy of a chosen fast value, so the value is kept without unanimity. */
+/**
+ * Returns the fast acceptance with the highest ballot. After a reset, a member may have lost its copy of a chosen fast
+ * value, so the value is kept without unanimity.
+ */
 function highestFast(held: readonly Holding[]): Choice | null {
   let best: Holding | null = null;
   for (const one of held) {

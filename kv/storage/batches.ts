@@ -44,7 +44,10 @@ function markerOf(file: string): Buffer {
   return marker;
 }
 
-/** This is not for secrecy. The key is a hash of the content, so a client cannot choose the bytes that are written. */
+/**
+ * Scrambles the content with a hash of itself, so that a client cannot choose the bytes that are written. This provides
+ * no secrecy.
+ */
 function scramble(plain: Uint8Array): Uint8Array {
   const key = createHash('sha256').update(plain).digest().subarray(0, KEY_BYTES);
   return Buffer.concat([key, xorKeystream(key, plain)]);
@@ -90,7 +93,7 @@ interface Batch {
   readonly isScrambled: boolean;
 }
 
-/** Null if there is no valid batch with that number at that position. */
+/** Reads the batch at `position`. Returns null if it is invalid or has a different number. */
 async function batchAt(name: string, chunks: Chunks, position: number, number: number): Promise<Batch | null> {
   const head = await chunks.read(position, HEAD_BYTES);
   if (head.length < HEAD_BYTES || head.readUInt32BE(NUMBER_AT) !== number) return null;

@@ -46,7 +46,10 @@ export class DataDirectory {
     return new TableFiles(directoryAt(join(this.path, TABLES), this.#env), generation);
   }
 
-  /** Null for a new directory. Rejects with `state_damaged`, `state_foreign` and errors of the file system. */
+  /**
+   * Reads the hard state, or returns null for a new directory. Rejects with `state_damaged`, `state_foreign` and errors
+   * of the file system.
+   */
   async load(): Promise<HardState | null> {
     const names = await this.#directory.list();
     if (names.includes(HARD_STATE)) {
@@ -111,7 +114,10 @@ export interface DirectoryContents {
   readonly hasData: boolean;
 }
 
-/** Null if there is no node's state at the path. It also works while the node runs. Rejects with `state_unusable`. */
+/**
+ * Describes the contents of a data directory, or returns null if it holds no state of a node. It also works while the
+ * node runs. Rejects with `state_unusable`.
+ */
 export async function inspectDataDirectory(path: string): Promise<DirectoryContents | null> {
   try {
     const directory = directoryAt(path, realEnv);
@@ -141,7 +147,10 @@ export async function resetDataDirectories(paths: readonly string[]): Promise<vo
   }
 }
 
-/** If this is interrupted, the node refuses to start until it has been repeated. */
+/**
+ * Deletes the hard state and the tables. If the deletion is interrupted, the node refuses to start until it has been
+ * repeated.
+ */
 async function removeState(path: string): Promise<void> {
   const tables = await tableFilesIn(path, realEnv);
   for (const name of [HARD_STATE, `${HARD_STATE}.new`]) await io.remove(join(path, name));

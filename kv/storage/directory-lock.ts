@@ -223,7 +223,10 @@ async function byLink<T>(directory: string, use: (link: string) => Promise<T>): 
   }
 }
 
-/** The name depends on the real path, so that a copy of a locked directory is not locked too. */
+/**
+ * Returns the name of the Windows pipe that locks a directory. The name depends on the real path, so that a copy of a
+ * locked directory is not locked too.
+ */
 async function pipeOf(directory: string, name: string): Promise<string> {
   const hash = createHash('sha256').update(await realpath(directory));
   return `\\\\.\\pipe\\quorate-${hash.digest('hex').slice(0, 16)}-${name}`;

@@ -139,7 +139,7 @@ export function readFlag(reader: TermReader): boolean {
   return byte === 1;
 }
 
-/** The proposer's number has 53 random bits, so it takes a fixed 7 bytes. `ZERO` takes one byte. */
+/** Encodes a ballot. The proposer's number has 53 random bits, so it takes a fixed 7 bytes. `ZERO` takes one byte. */
 export function writeBallot(writer: ByteWriter, { epoch, round, proposer }: Ballot): void {
   writeCount(writer, epoch);
   if (epoch === 0) return;

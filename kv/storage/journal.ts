@@ -81,7 +81,10 @@ export class Journal {
     this.#log.flushSoon();
   }
 
-  /** This needs no record: after a restart, the configuration says again that the table is void. */
+  /**
+   * Removes a table. This needs no log record, because after a restart the configuration still shows that the table was
+   * destroyed.
+   */
   destroy(table: Table): void {
     this.#tables.delete(table);
     this.#dirty.delete(table);

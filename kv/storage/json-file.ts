@@ -6,7 +6,7 @@ import { storageError } from './error-messages.ts';
 /** The version of all files in a data directory. */
 const FORMAT = 4;
 
-/** After a crash, the file has either its old or its new content. */
+/** Replaces a JSON file atomically. After a crash, the file has either its old or its new content. */
 export async function writeJson(directory: Directory, name: string, value: unknown): Promise<void> {
   const body = JSON.stringify({ format: FORMAT, value });
   const file = await directory.create(`${name}.new`);

@@ -147,8 +147,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * A log that has lost its end looks like one whose last write was torn. The watermark tells them apart. It is the
-   * name of an empty file, so it changes atomically and needs no sync. It may lag, but it is never ahead.
+   * Advances the durable watermark to the last sync. A log that has lost its end looks like one whose last write was
+   * torn. The watermark tells them apart. It is the name of an empty file, so it changes atomically and needs no sync.
+   * It may lag, but it is never ahead.
    */
   async #moveWatermark(): Promise<void> {
     this.#watermarkTimer?.cancel();

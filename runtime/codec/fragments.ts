@@ -28,7 +28,10 @@ export interface Fragment {
   readonly part: Uint8Array;
 }
 
-/** `payload` is an encoded term without a version byte. `sequence` must be unique within the connection. */
+/**
+ * Splits a signal into fragments. `payload` is an encoded term without a version byte. `sequence` must be unique within
+ * the connection.
+ */
 export function splitFragments(
   control: Uint8Array,
   payload: Uint8Array,

@@ -130,8 +130,8 @@ const regexpAtom = nameAtom('regexp');
 const dateAtom = nameAtom('date');
 
 /**
- * `left` is -1 at the depth limit. A tuple is allowed there only if it is the `$js` form of a value that is not a
- * container.
+ * Reads a tuple. `left` is -1 at the depth limit. A tuple is allowed there only if it is the `$js` form of a value that
+ * is not a container.
  */
 function readTuple(reader: ByteReader, tag: number, left: number): unknown {
   const size = tupleSize(reader, tag);
@@ -201,7 +201,10 @@ function readJs(reader: ByteReader, size: number, left: number): unknown {
 const TAIL_COST = 32;
 const IMPROPER_BYTES = 80;
 
-/** A tail that is itself a list is appended without recursion, so a chain of a million cells becomes one array. */
+/**
+ * Reads a list. A tail that is itself a list is appended without recursion, so a chain of a million cells becomes one
+ * array.
+ */
 function readList(reader: ByteReader, left: number): unknown {
   const elements: unknown[] = [];
   for (;;) {
@@ -246,7 +249,7 @@ const INNER_MAP_COST = 8;
 const LARGE_KEY_TIMES = 16;
 const LARGE_KEY_BYTES = 256;
 
-/** With `asMap`, the result is a Map regardless of its keys. */
+/** Reads a map. With `asMap`, the result is a Map regardless of its keys. */
 function readMap(reader: ByteReader, left: number, asMap: boolean): object {
   const { position } = reader;
   const size = reader.count(2);
@@ -440,7 +443,10 @@ const NOT_A_FORM: unique symbol = Symbol('not a form');
 /** The budget charged for an exception thrown by V8, expressed in bytes. */
 const THROWING_COST = 4096;
 
-/** `elements` is the whole tuple, and `lastTag` is the wire tag of its last element. */
+/**
+ * Converts a `$js` tuple to the JavaScript value that it stands for. `elements` is the whole tuple, and `lastTag` is
+ * the wire tag of its last element.
+ */
 function buildJsValue(
   reader: ByteReader,
   kind: string,

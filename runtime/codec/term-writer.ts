@@ -199,7 +199,8 @@ class PairOrder {
   }
 
   /**
-   * In `asKey` mode, entries with the same encoding (such as 1 and 1n) are refused, because they could not be decoded.
+   * Sorts the written entries by their encoded keys. In `asKey` mode, entries with the same encoding (such as 1 and 1n)
+   * are refused, because they could not be decoded.
    */
   sort(): void {
     if (this.#pairs.length < 2) return;
@@ -345,7 +346,7 @@ function writeFloat(writer: ByteWriter, value: number): void {
   writer.position = position + 9;
 }
 
-/** With `plain`, the value is not marked as a bigint, so a safe integer decodes as a number. */
+/** Writes a bigint. With `plain`, the value is not marked as a bigint, so a safe integer decodes as a number. */
 export function writeBigint(writer: ByteWriter, value: bigint, plain: boolean): void {
   const isSafe = value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER;
   if (isSafe && plain) return writeNumber(writer, Number(value));
@@ -418,7 +419,10 @@ function writeUtf16(writer: ByteWriter, text: string): void {
   writeBytes(writer, Buffer.from(text, 'utf16le'), false);
 }
 
-/** With `plain`, the bytes are written as an ordinary binary, which decodes as a string if it is valid UTF-8. */
+/**
+ * Writes a byte array. With `plain`, the bytes are written as an ordinary binary, which decodes as a string if it is
+ * valid UTF-8.
+ */
 function writeBytes(writer: ByteWriter, bytes: Uint8Array, plain: boolean): void {
   writer.reserve(6);
   writer.buffer[writer.position] = plain ? Tag.BINARY : Tag.BIT_BINARY;

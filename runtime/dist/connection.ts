@@ -73,7 +73,10 @@ export class Established implements SocketUser {
     if (frame.length > 0) this.#inbox.take(frame);
   }
 
-  /** An error closes the connection instead of being thrown, because the sender is on another thread. */
+  /**
+   * Sends a signal that another thread has encoded. An error closes the connection instead of being thrown, because the
+   * sender is on another thread.
+   */
   sendEncoded(control: Uint8Array, payload: Uint8Array | null): boolean {
     try {
       return this.outbox.sendEncoded(control, payload);

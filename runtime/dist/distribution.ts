@@ -384,8 +384,8 @@ class DistributionShell implements Distribution, SocketOwner {
   }
 
   /**
-   * If most pending handshakes have sent no name, one of those is dropped. A real node may be slow to finish the
-   * handshake, but it sends its name immediately.
+   * Closes the oldest pending handshake. If most of them have sent no name, it closes the oldest of those, because a
+   * real node may be slow to finish the handshake but sends its name immediately.
    */
   #dropOldestHandshake(): void {
     const silent = [...this.#handshakes].filter(({ node }) => node === null);
@@ -486,7 +486,10 @@ function randomCreation(env: Env): number {
 class DuplicateNames {
   readonly #replaced: Set<string> = new Set();
 
-  /** `current` is the existing connection for that name, if there is one. */
+  /**
+   * Returns an error if a completed handshake shows that two live nodes have the same name. `current` is the existing
+   * connection for that name, if there is one.
+   */
   onProved(incoming: Established, current: Established | null): QuorateError | null {
     if (current === null || current.info.creation === incoming.info.creation) return null;
     const node = incoming.info.node.name;

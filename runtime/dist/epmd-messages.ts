@@ -118,7 +118,7 @@ export function parseRegisterAnswer(bytes: Uint8Array): RegisterAnswer {
   return fields.ok ? { kind: 'registered', creation } : { kind: 'incomplete' };
 }
 
-/** Null means that the name is not registered. */
+/** Encodes the reply to a port lookup. Null means that the name is not registered. */
 export function encodePortAnswer(registration: EpmdRegistration | null): Uint8Array {
   if (registration === null) return joinBytes([PORT_ANSWER, 1], [1, 1]);
   return joinBytes([PORT_ANSWER, 1], [0, 1], registrationFields(registration));

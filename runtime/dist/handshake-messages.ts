@@ -79,8 +79,8 @@ export function encodeName(claim: NodeClaim): Uint8Array {
 }
 
 /**
- * `validName` is false if the message is well formed but has no valid node name. For example, a node that asks for a
- * dynamic name sends only its host.
+ * Parses the name message of a handshake. `validName` is false if the message is well formed but has no valid node
+ * name. For example, a node that asks for a dynamic name sends only its host.
  */
 export function parseName(body: Uint8Array): (NodeClaim & { readonly validName: boolean }) | null {
   const fields = new ByteFields(body);

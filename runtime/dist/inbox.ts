@@ -85,7 +85,9 @@ export class Inbox {
     this.#deliver(pending, bytes, reader.position, versioned);
   }
 
-  /** `controlEnd` is the offset of the payload, if there is one. */
+  /**
+   * Completes a signal with its payload and delivers it. `controlEnd` is the offset of the payload, if there is one.
+   */
   #deliver(pending: PendingSignal, bytes: Uint8Array, controlEnd: number, versioned: boolean): void {
     if (pending.payload === null) return this.#onPending(pending, null);
     const at = versioned ? controlEnd + 1 : controlEnd;
@@ -95,7 +97,10 @@ export class Inbox {
   }
 }
 
-/** Only pids can be checked. A legacy send has no sender, and a `down` signal may carry a registered name instead. */
+/**
+ * Whether the sender belongs to `node`. Only pids can be checked. A legacy send has no sender, and a `down` signal may
+ * carry a registered name instead.
+ */
 function isFrom(sender: Pid | Atom | null, node: Atom): boolean {
   return !isPid(sender) || sender.nodeAtom === node;
 }

@@ -67,7 +67,7 @@ interface KnownNode {
   hasPostponedDial: boolean;
   /** Whether a connection has been requested and is not established yet. */
   wanted: boolean;
-  /** Whether this node received `nok` and is waiting for the peer to connect. */
+  /** Whether this node waits for the peer to connect, because both dialed at once and the peer replied `nok`. */
   yielded: boolean;
   /** The token of the current timer, or 0. Timers with other tokens are ignored. */
   timer: number;

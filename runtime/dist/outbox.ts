@@ -316,7 +316,7 @@ function senderOf(signal: Signal): string | null {
   return 'from' in signal && isPid(signal.from) ? signal.from.key : null;
 }
 
-/** `slice` cannot be used, because it returns a view for a Buffer. */
+/** Copies a range of bytes. `slice` cannot be used, because it returns a view for a Buffer. */
 function copyOf(bytes: Uint8Array, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.subarray(start, end));
 }

@@ -15,7 +15,10 @@ const MACHINE_IN_NAME = /^quorate-\d+-([\da-f]{8})_\w+@/;
 
 let ownTag: string | undefined;
 
-/** `id` distinguishes nodes that use the same address one after the other. */
+/**
+ * Returns the node name that encodes an address. `id` distinguishes nodes that use the same address one after the
+ * other.
+ */
 export function nameOfAddress({ host, port }: Address, id?: string): string {
   return `quorate-${port}${id === undefined ? '' : `-${id}`}@${host}`;
 }

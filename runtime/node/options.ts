@@ -176,7 +176,7 @@ const TLS: Readonly<Record<keyof TlsOptions, true>> = {
   verifyHost: true,
 };
 
-/** `operation` is the name of the public function, for error messages. */
+/** Validates the options of a node. `operation` is the name of the public function, for error messages. */
 export function assertNodeOptions(options: NodeOptions, operation = 'LocalNode.start'): void {
   assertKnown(options, NODE_OPTIONS, operation);
   assertFlags(options, ['hidden', 'implicitSelf', 'keepFloats'], operation);
@@ -227,7 +227,7 @@ export function assertHost(operation: string, argument: string, host: unknown): 
   throw invalidArgument(operation, argument, 'an IP address or a host name', host);
 }
 
-/** The errors show only the type of a value, because the value may be a secret. */
+/** Validates the TLS options. The errors show only the type of a value, because the value may be a secret. */
 function assertTls(operation: string, tls: TlsOptions): void {
   assertKnown(tls, TLS, `${operation}: tls`);
   assertFlags(tls, ['verifyHost'], `${operation}: tls`);

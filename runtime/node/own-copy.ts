@@ -33,7 +33,10 @@ export interface CopyChoice {
   readonly required: boolean;
 }
 
-/** Wraps a thread's function. If this is not the application's copy, the task goes to the copy that `import` loads. */
+/**
+ * Wraps a thread's function for the case that the library is loaded twice. If this module is not the copy that the
+ * application uses, the task goes to the copy that `import` loads.
+ */
 export function inApplicationCopy<Task extends CopyChoice, Result>(
   run: (task: Task) => Promise<Result>,
 ): (task: Task) => Promise<Result> {

@@ -66,7 +66,8 @@ export async function startNetwork(
       decodes.set(peer.connectionId, { pid, keepFloats: keepFloats || isQuorateNode(peer), atoms: peer.atoms });
       failures.onTried(peer.node.name, null);
       thread.onConnected(peer.node, (peer.flags & flagBit('SPAWN')) !== 0n);
-      thread.mesh.flush(); // Flush first, so that a listener of the event finds the node in `nodes()`.
+      // Notify the other threads first, so that a listener of `nodeUp` finds the node in `nodes()`.
+      thread.mesh.flush();
       events.nodeUp(peer.node.name, peer.hidden, isQuorateNode(peer));
     },
     onDown(peer, reason) {
@@ -108,7 +109,7 @@ export async function startNetwork(
   };
 }
 
-/** `own` reports why other nodes cannot reach this node. */
+/** Adapts the distribution layer to the `Network` interface. `own` reports why other nodes cannot reach this node. */
 function createNetwork(
   dist: Distribution,
   failures: ConnectionFailures,

@@ -12,9 +12,8 @@ import type { ProcessState } from './process-state.ts';
 export const REASON_BYTES_MAX: number = 4 * 1024 * 1024;
 
 /**
- * Every link and monitor receives its own copy of an exit reason, and must receive one. A reason that is too large, or
- * that cannot be sent, is therefore replaced by its description. The tag of `{Tag, Detail}` is kept because supervisors
- * act on it.
+ * Replaces an exit reason that is too large, or that cannot be sent, by its description, because every link and monitor
+ * must receive its own copy. The tag of `{Tag, Detail}` is kept because supervisors act on it.
  */
 export function truncateReason(reason: unknown): unknown {
   if (isAtom(reason)) return reason;
@@ -48,8 +47,9 @@ function tryEncode(term: unknown, bytesMax: number): unknown {
 export const retriedOnNoproc: WeakSet<Pid> = new WeakSet();
 
 /**
- * A process in `retriedOnNoproc` can exit with `noproc` after it has handled a request, for example by linking to a
- * dead process. Its reason is wrapped so that callers do not resend the request.
+ * Returns the exit reason that links and monitors receive. A process in `retriedOnNoproc` can exit with `noproc` after
+ * it has handled a request, for example by linking to a dead process. Its reason is wrapped so that callers do not
+ * resend the request.
  */
 export function reportedReason(process: ProcessState, reason: unknown): unknown {
   return reason === Exit.noproc && retriedOnNoproc.has(process.pid) ? tuple2(reason, process.pid) : reason;

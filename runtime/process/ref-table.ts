@@ -66,7 +66,10 @@ export class RefTable<T extends Entry<T>> {
     return entries;
   }
 
-  /** The higher bits are added so that a process that gets, say, every 64th reference still uses all buckets. */
+  /**
+   * Returns the hash bucket of a reference. The higher bits are added so that a process that gets, say, every 64th
+   * reference still uses all buckets.
+   */
   #indexOf({ word0 }: Ref): number {
     return (word0 + (word0 >>> this.#bits)) & (this.#buckets.length - 1);
   }

@@ -206,7 +206,7 @@ export class Scheduler {
 
   // Sending
 
-  /** `context` is the trace context (see tracing.ts). */
+  /** Sends a message to a pid, an alias or a name. `context` is the trace context (see tracing.ts). */
   send(from: Pid, to: Destination, message: unknown, context?: unknown): void {
     if (isPid(to)) {
       const target = this.find(to);

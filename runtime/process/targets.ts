@@ -106,7 +106,10 @@ export function registerName(scheduler: Registrar, asked: Atom, pid: Pid): void 
 
 export const DESTINATIONS = 'a pid, an alias, a registered name or tuple(atom(name), atom(node))';
 
-/** The error mentions duplicate copies of the library, because their pids and references are not recognized. */
+/**
+ * Returns the error for an invalid destination. It mentions duplicate copies of the library, because their pids and
+ * references are not recognized.
+ */
 export function invalidTarget(operation: string, argument: string, expected: string, value: unknown): QuorateError {
   const copies = typeof value === 'object' ? describeCopies() : '';
   return runtimeError('invalid_target', { operation, argument, expected, received: describeType(value), copies });

@@ -53,7 +53,10 @@ export function sendTraced(scheduler: Sender, from: Pid, to: Destination, messag
   else sendWithHooks(traceHooks, scheduler, from, to, message);
 }
 
-/** This is a separate function because captured variables slow a function down even if it creates no closure. */
+/**
+ * Sends a message with tracing. This is a separate function because captured variables slow a function down even if it
+ * creates no closure.
+ */
 function sendWithHooks(hooks: TraceHooks, scheduler: Sender, from: Pid, to: Destination, message: unknown): void {
   hooks.trace({ kind: 'send', of: to, what: message }, () => scheduler.send(from, to, message, hooks.currentContext()));
 }

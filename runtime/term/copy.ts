@@ -152,7 +152,7 @@ function copyOther(value: object, left: number): unknown {
   }
 }
 
-/** A struct without fields is an empty map on the wire, so it arrives as an empty object. */
+/** Copies an Elixir struct. A struct without fields is an empty map on the wire, so it arrives as an empty object. */
 function copyStruct(value: object, left: number): object {
   const copy = copyFields(value, emptyStruct(), left);
   for (const key in copy) if (!isAtomName(key)) throw REFUSED;

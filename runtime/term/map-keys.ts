@@ -41,7 +41,10 @@ export function shortened(key: string): string {
   return key.length <= CHARACTERS_MAX ? key : `#${createHash('sha256').update(key, 'utf16le').digest('hex')}`;
 }
 
-/** Only bigints and objects other than atoms can be equal in Erlang while they differ in JavaScript. */
+/**
+ * Whether a key is a bigint or an object other than an atom. Only bigints and objects other than atoms can be equal in
+ * Erlang while they differ in JavaScript.
+ */
 function hasObjectKey(map: ReadonlyMap<unknown, unknown>): boolean {
   for (const key of map.keys()) {
     if (typeof key === 'bigint') return true;
@@ -69,7 +72,10 @@ function isAtomValue(key: unknown): boolean {
   return key === null || key === undefined || typeof key === 'boolean' || isAtom(key);
 }
 
-/** The value must be sendable, because the recursion does not detect cycles. */
+/**
+ * Returns a string that is the same for equal terms. The value must be sendable, because the recursion does not detect
+ * cycles.
+ */
 export function termKey(value: unknown): string {
   return shortened(wholeKey(value));
 }

@@ -206,7 +206,10 @@ export class SharedNames implements NameTable {
     return true;
   }
 
-  /** The length is written last, so that a slot that a terminated thread left half written appears free. */
+  /**
+   * Writes a name and its pid to a slot. The length is written last, so that a slot that a terminated thread left half
+   * written appears free.
+   */
   #write(slot: number, bytes: Uint8Array, hash: number, pid: Pid): void {
     const at = HEADER_INTS + slot * SLOT_INTS;
     this.#bytes.set(bytes, NAMES_AT + slot * NAME_BYTES);

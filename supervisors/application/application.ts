@@ -403,7 +403,7 @@ class ApplicationTrees {
     this.#specs = specs;
   }
 
-  /** If a tree fails to start, stops the earlier trees and rejects with the `StartError`. */
+  /** Starts the trees in order. If a tree fails to start, stops the earlier trees and rejects with the `StartError`. */
   async start(self: Self): Promise<void> {
     for (const spec of this.#specs) {
       try {

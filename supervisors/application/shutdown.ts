@@ -20,7 +20,10 @@ export function afterDuplicateWindow(then: () => void): void {
 }
 
 export interface Stoppable {
-  /** With `endsProgram`, the OS process is about to exit, so pending operations need not be notified of the stop. */
+  /**
+   * Shuts down gracefully. With `endsProgram`, the OS process is about to exit, so pending operations need not be
+   * notified of the stop.
+   */
   stop(how?: { readonly endsProgram: boolean }): Promise<void>;
 }
 

@@ -24,7 +24,10 @@ export const RETIRING: Atom = nameAtom('$retiring');
 /** The minimum time before the first use, because the call that caused the start may still be in flight. */
 const FIRST_USE_MS = 1000;
 
-/** With an `idleMs` of 0, the server retires as soon as it has handled the messages before this request. */
+/**
+ * Asks a server to stop once it has been idle for `idleMs`. With an `idleMs` of 0, the server retires as soon as it has
+ * handled the messages before this request.
+ */
 export function askToRetire(self: Self, server: Pid, idleMs: number): void {
   self.send(server, retireMessage(self.pid, idleMs));
 }

@@ -248,7 +248,7 @@ function callOf(request: unknown): readonly [Atom, ...unknown[]] {
   return [(isTuple(request) ? request[0] : request) as Atom];
 }
 
-/** `request` is an atom, or a tuple that starts with an atom. */
+/** Sends a system message and resolves to the reply. `request` is an atom, or a tuple that starts with an atom. */
 async function askSystem(self: Self, server: ServerRef, request: unknown, options: SystemOptions): Promise<unknown> {
   const [fn, ...given] = callOf(request);
   if (options.timeoutMs !== undefined) given.push(timeoutTerm(options.timeoutMs));
@@ -312,7 +312,7 @@ function isOptions(given: unknown): boolean {
   return given?.constructor === Object && Object.keys(given).every((key) => Object.hasOwn(CALL_OPTIONS, key));
 }
 
-/** `ms` only appears in the exit reason. The caller enforces the timeout. */
+/** Asks a server to stop. `ms` only appears in the exit reason, because the caller enforces the timeout. */
 async function askToStop(
   self: Self,
   caller: Pid,

@@ -2,7 +2,10 @@
 import { innerOf, type MailMark } from '../../runtime/internal.ts';
 import { Exit, isDown, type Down, type Pid, type Ref, type Self } from '../../runtime/index.ts';
 
-/** Resolves to the DOWN message of `monitor`, searching from `mark`. Kills the process after `timeoutMs`. */
+/**
+ * Resolves to the DOWN message of `monitor`, and kills the process after `timeoutMs`. `mark` is the position in the
+ * mailbox from which to search.
+ */
 export async function killUnlessDown(
   self: Self,
   pid: Pid,

@@ -93,7 +93,10 @@ function assertGiven(options: object, names: OptionNames, what: string): void {
   assertTimeout(options, what);
 }
 
-/** For message ordering, all code on a thread that runs outside a process counts as one sender. */
+/**
+ * Marks a process as acting for code outside any process. For message ordering, all code on a thread that runs outside
+ * a process counts as one sender.
+ */
 function asExternalCaller(self: Self): Self {
   const inner = innerOf(self);
   inner.duty = placeholderPid(inner.scheduler);

@@ -18,8 +18,7 @@ export interface ModuleStart {
 type AnyFunction = (...args: unknown[]) => unknown;
 
 /**
- * `what` names the operation in error messages.
- *
+ * Loads the function that `start` names. `what` names the operation in error messages.
  * @throws (rejects) `module_not_found`, `module_failed`, `undef`, `badarg`
  */
 export async function loadFunction(self: Self, start: ModuleStart, what: string): Promise<AnyFunction> {

@@ -190,7 +190,10 @@ export class StateMachineProcess implements ServerCallbacks {
     return (end instanceof Promise ? this.#repeatLater(again, once, end) : end) as MaybeLater<Exclude<End, Again>>;
   }
 
-  /** This is a loop because a promise chain would grow for as long as the machine keeps generating events. */
+  /**
+   * Awaits `first`, and calls `once` for as long as the result is `again`. This is a loop because a promise chain would
+   * grow for as long as the machine keeps generating events.
+   */
   async #repeatLater(again: unknown, once: () => unknown, first: Promise<unknown>): Promise<unknown> {
     let end = await first;
     while (end === again) end = await once();

@@ -28,7 +28,7 @@ export interface ExitPlan {
   readonly shutdown: boolean;
 }
 
-/** `isLast` means that no other significant child is active. */
+/** Decides what the supervisor does when a child exits. `isLast` means that no other significant child is active. */
 export function planExit(ended: PlannedChild, reason: unknown, autoShutdown: AutoShutdown, isLast: boolean): ExitPlan {
   if (ended.restart === 'permanent' || (ended.restart === 'transient' && !isCleanExit(reason))) {
     return { child: 'restart', shutdown: false };

@@ -64,7 +64,7 @@ export async function startChildProcess(
   }
 }
 
-/** `init` takes one argument, so several arguments are passed as a list. */
+/** Returns the single argument of `init`. Several arguments are passed as a list. */
 export function argumentOf(args: readonly unknown[] = []): unknown {
   return args.length > 1 ? args : args[0];
 }
@@ -148,7 +148,9 @@ export async function endChildren(
   return reasons;
 }
 
-/** A process on another node is assumed to be alive, because only a monitor could tell. */
+/**
+ * Whether a process may be alive. A process on another node is assumed to be alive, because only a monitor could tell.
+ */
 export function mayBeAlive(self: Self, pid: Pid): boolean {
   return pid.nodeAtom !== self.nodeAtom || innerOf(self).scheduler.isAlive(pid);
 }

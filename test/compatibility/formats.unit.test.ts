@@ -122,7 +122,10 @@ function fieldsOf(value: unknown, path = ''): string[] {
   return Object.entries(value).flatMap(([name, field]) => [`${path}.${name}`, ...fieldsOf(field, `${path}.${name}`)]);
 }
 
-/** A node of the recorded version reads these fields, so the current code must still send them. */
+/**
+ * Lists the recorded fields that the current message lacks. A node of the recorded version reads these fields, so the
+ * current code must still send them.
+ */
 function findDroppedFields(recorded: unknown, current: unknown): string[] {
   const sent = fieldsOf(current);
   // The lengths of lists and the presence of optional values differ from run to run.

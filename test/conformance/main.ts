@@ -25,7 +25,10 @@ else if (command === 'peer') await servePeer(rest);
 else if (command === 'responder') await serveResponder(rest);
 else fail('usage: conformance [signals|supervisors [--placement P] FILES... | responder OPTIONS | peer OPTIONS]');
 
-/** Without `--placement`, single-node scenarios run in the placement `thread` and the others in `nodes`. */
+/**
+ * Runs the scenarios of the signals kit. Without `--placement`, single-node scenarios run in the placement `thread` and
+ * the others in `nodes`.
+ */
 async function runSignals(args: string[]): Promise<void> {
   const { values, positionals } = parseArgs({
     args,

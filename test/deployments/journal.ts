@@ -54,7 +54,10 @@ export class Journal {
     );
   }
 
-  /** `kills` is the number of instances that died abruptly. Each may have claimed one tick without running it. */
+  /**
+   * Asserts that the journal shows no violation. `kills` is the number of instances that died abruptly. Each may have
+   * claimed one tick without running it.
+   */
   assertCorrect(kills = 0): void {
     assert.deepEqual(findViolations(this.entries(), kills), []);
   }

@@ -10,7 +10,10 @@ import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, tuple, type Pid } from '../../runtime/index.ts';
 import type { RequestOf } from '../../supervisors/index.ts';
 
-/** `config` is the receiver's configuration. The messages that replace it come last. */
+/**
+ * Returns well-formed messages for a cluster service whose configuration is `config`. The messages that replace the
+ * configuration come last.
+ */
 export function membershipTerms(from: Pid, config: ClusterConfig): unknown[] {
   return [
     ...calls(from, config).map((call) => tuple(atom('$gen_call'), tuple(from, 1), call)),

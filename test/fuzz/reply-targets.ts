@@ -26,7 +26,10 @@ function assertNamable(key: Key): void {
   if (!key.includes('\x06regexp')) assert.equal(canonicalKey(term, true), key);
 }
 
-/** `read` returns the entries that it accepted. To reject the input, it returns null or throws `bad_frame`. */
+/**
+ * Creates a fuzz target for replies that carry entries. `read` returns the entries that it accepted. To reject the
+ * input, it returns null or throws `bad_frame`.
+ */
 function answers(
   name: string,
   write: (entries: readonly KeyedEntry[]) => unknown,

@@ -41,7 +41,7 @@ describe('the model of the node lease', { skip: skipWithoutSpin() }, () => {
     it(`has one holder at a time and increasing tokens when ${description}`, async () => {
       const { errors, states, trail } = await search('lease.pml', definitions, '-O1');
       assert.equal(errors, 0, trail);
-      assert.ok(states > 100_000, `only ${states} states`);
+      assert.ok(states > 100_000, `the search is too small to be meaningful: ${states} states`);
     });
   }
 

@@ -53,7 +53,7 @@ describe('the membership model', { skip: skipWithoutSpin() }, () => {
     it(`loses no value when ${about}`, async () => {
       const { errors, states, trail } = await search('membership.pml', definitions, '-O1');
       assert.equal(errors, 0, trail);
-      assert.ok(states > 50_000, `only ${states} states`);
+      assert.ok(states > 50_000, `the search is too small to be meaningful: ${states} states`);
     });
 
     for (const rule of needs) {

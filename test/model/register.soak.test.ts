@@ -48,7 +48,7 @@ describe('the model of the register protocol', { skip: skipWithoutSpin() }, () =
     it(`has no error in any state when ${about}`, async () => {
       const { errors, states, trail } = await search('register.pml', definitions, '-O2');
       assert.equal(errors, 0, trail);
-      assert.ok(states > 100_000, `only ${states} states`);
+      assert.ok(states > 100_000, `the search is too small to be meaningful: ${states} states`);
     });
   }
 

@@ -10,8 +10,8 @@ export class History {
   #stamp = 0;
 
   /**
-   * For an erase, `target` is the id of the operation that created the incarnation. For a compare-and-set, `expected`
-   * is the value that was read.
+   * Records the start of an operation. For an erase, `target` is the id of the operation that created the incarnation.
+   * For a compare-and-set, `expected` is the value that was read.
    */
   call(key: Key, id: number, kind: HistoryOperation['kind'], target = -1, expected?: Value): HistoryOperation {
     const operation: HistoryOperation = {

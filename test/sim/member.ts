@@ -139,7 +139,10 @@ export class SimulatedMember implements Progress {
     world.trace(this.#node.index, isSealed ? 'merges' : 'pre-copies', config.epoch, () => `${key} from ${versions}`);
   }
 
-  /** The merged table becomes durable only here, so a restart during the transfer loses it. */
+  /**
+   * Finishes a state transfer. The transferred table becomes durable only here, so a restart during the transfer loses
+   * it.
+   */
   #complete(config: Config): void {
     const { acceptor } = this;
     for (const sync of this.#unsynced.splice(0)) sync();

@@ -3,7 +3,10 @@
 const CERTIFICATES = 'NODE_EXTRA_CA_CERTS';
 const SAVED_CERTIFICATES = `TESTS_${CERTIFICATES}`;
 
-/** `cache` is the directory for the compile cache of Node.js 22 and later. */
+/**
+ * Returns the environment variables for test processes. `cache` is the directory for the compile cache of Node.js 22
+ * and later.
+ */
 export function forTests(cache: string): NodeJS.ProcessEnv {
   // With this variable, Node.js 20 loads all root certificates at startup, which more than doubles its startup time.
   const { [CERTIFICATES]: certificates, ...rest } = process.env;

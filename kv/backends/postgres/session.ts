@@ -95,7 +95,7 @@ export class Session {
     return this.#enqueue(this.#reads, key, limits);
   }
 
-  /** Only one write of a key may be pending. */
+  /** Queues a write for the next batch. Only one write of a key may be pending. */
   write(write: Write, limits: Limits): Promise<WriteResult> {
     return this.#enqueue(this.#writes, write, limits);
   }
@@ -166,7 +166,10 @@ export class Session {
     return requests + this.#failures === 0 && !this.feed.isDue && !this.#needsReset;
   }
 
-  /** After a failure no new write is sent until the database responds, so that few outcomes become unknown. */
+  /**
+   * Takes the requests for the next batch. After a failure no new write is sent until the database responds, so that
+   * few outcomes become unknown.
+   */
   #nextLoad(): Load {
     const mayWrite = this.#failures === 0 && !this.#needsReset;
     const writes = mayWrite ? take(this.#writes, ({ key, value }) => key.length + (value?.length ?? 0)) : [];

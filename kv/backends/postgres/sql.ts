@@ -113,7 +113,10 @@ function purge(name: string): string[] {
   ];
 }
 
-/** A register without a row may have had a tombstone that was purged, so it counts as written at the purge horizon. */
+/**
+ * Returns the SQL that applies a batch of conditional writes. A register without a row may have had a tombstone that
+ * was purged, so it counts as written at the purge horizon.
+ */
 function applyBatch(name: string, writer: string, { number, writes, counterMin }: Batch): string {
   const rows = writes.map(
     ({ key, value, expected }, i) =>

@@ -155,7 +155,10 @@ export class RedisBackend implements Backend {
     return this.#membership.voters.toSorted((a, b) => a.server.commandsInFlight - b.server.commandsInFlight);
   }
 
-  /** The proposer refuses an operation at once while it has no quorum, so this repeats it until its timeout. */
+  /**
+   * Runs an operation, and repeats it until its timeout, because the proposer refuses it at once while there is no
+   * quorum.
+   */
   async #run(create: (settings: OperationSettings) => Operation, options: BackendOptions): Promise<Done> {
     const { timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent, bytes = 0 } = options;
     const deadlineMs = this.#env.now() + timeoutMs;

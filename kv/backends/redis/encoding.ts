@@ -28,7 +28,10 @@ export function encodeContent(cell: Cell): string {
   return (cell.live ? '1' : '0') + Buffer.from(fieldsOf((writer) => writeCell(writer, cell))).toString('latin1');
 }
 
-/** `entry` is empty if the server has none. Its low-water mark then shows what it may have purged. */
+/**
+ * Decodes a server's entry for a key. `entry` is empty if the server has no entry, and the server's low-water mark then
+ * shows what it may have purged.
+ */
 export function decodeEntry(entry: string, lowWater: string): Holding {
   if (entry === '') return { ...NOTHING_HELD, lowWaterBefore: decodeBallot(lowWater) };
   return {

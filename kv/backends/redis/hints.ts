@@ -45,7 +45,7 @@ export class Hints {
   readonly #flush = (): void =>
     this.#channel.publish(`${this.#channel.cluster()} ${JSON.stringify(this.#outgoing.splice(0))}`);
 
-  /** Null reports a gap. */
+  /** Passes the hints in a published message to the subscribers. Null means that messages may have been missed. */
   receive(message: string | null): void {
     if (message === null) return this.#subscriptions.forEach(({ listener }) => listener(null));
     const head = `${this.#channel.cluster()} `;

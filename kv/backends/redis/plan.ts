@@ -184,7 +184,10 @@ function planReplacement(survey: Survey): Step {
   return isProposed ? { kind: 'propose', members } : { kind: 'idle' };
 }
 
-/** A server that is unavailable may have newer data than the files of the others, so this waits for all servers. */
+/**
+ * Plans the recovery from restarted servers. It waits for all servers, because an unavailable server may have newer
+ * data than the files of the others.
+ */
 function planRecovery(survey: Survey): Step {
   const restarted = survey.withRole('restarted');
   if (!survey.isEveryServerPresent) return blocked(restarted.length > 0 ? 'redis_recovering' : 'redis_no_quorum');

@@ -206,7 +206,9 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#appliedCount = 0;
   }
 
-  /** Starts watching the lifetimes of all stored keys. A key that is written meanwhile is watched by its own effect. */
+  /**
+   * Starts watching the lifetimes of all stored keys. For a key that is written meanwhile, the write starts the watch.
+   */
   #watchAll(): void {
     const { keys } = this.core;
     this.#slicer.each(keys.keys(), (key) => {

@@ -225,8 +225,9 @@ export class OvertakenPuts {
   }
 
   /**
-   * With a quorum of two, a value that this acceptor has is chosen, because its sender has it too. With a larger
-   * quorum, a Prepare might overtake the value on its way to the other acceptors.
+   * Whether the local acceptor has a chosen value from a ballot above the put's. With a quorum of two, a value that
+   * this acceptor has is chosen, because its sender has it too. With a larger quorum, a Prepare might overtake the
+   * value on its way to the other acceptors.
    */
   #isDecided({ key, ballot }: Operation): boolean {
     const own = this.#shared.acceptor?.core.keys.get(key);

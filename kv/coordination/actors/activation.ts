@@ -198,7 +198,10 @@ export class Activation {
     return coordinationError('actor_call_forgotten', 'unknown', { call: labelOf(this.#host.type, this.#key, method) });
   }
 
-  /** `finish` runs in the same step as the commit, so that no write contains the new state without the outcome. */
+  /**
+   * Runs one invocation on the actor. `finish` runs in the same step as the commit, so that no write contains the new
+   * state without the outcome.
+   */
   #invoke<T>(invocation: Invocation, finish: (outcome: Outcome) => T): T | Promise<T> {
     const { at, type } = this.#host;
     const result = (this.#instance as ActorInstance).invoke(invocation, finish);

@@ -164,7 +164,10 @@ export class Caller {
     this.#at.send(this.#self.pid, host, message);
   }
 
-  /** The owner may release the actor, so the next attempt asks another host again. */
+  /**
+   * Handles a call whose actor is on a node that cannot be reached. The owner may release the actor, so the next
+   * attempt asks another host again.
+   */
   #onUnreachable(call: PendingCall, owner: Pid): void {
     const { key } = call.request;
     this.#routes.delete(key);

@@ -62,7 +62,10 @@ export class Members {
     return this.#highest(key, () => true);
   }
 
-  /** False means that the host has left permanently. The caller must know that the host has been a member. */
+  /**
+   * Whether a host is still a member. False means that the host has left permanently. The caller must know that the
+   * host has been a member.
+   */
   async isAlive(host: Pid): Promise<boolean> {
     if (this.#departed.has(host.key)) return false;
     if (this.has(host) && this.#isFresh()) return true;

@@ -111,7 +111,10 @@ export class ResultLog {
   }
 }
 
-/** Each method has its own keys. The digest gives them a fixed size. */
+/**
+ * Returns a fixed-size digest of a call's idempotency key. It includes the method, because each method has its own
+ * keys.
+ */
 function digestOf({ method, idempotencyKey }: ActorCall): string {
   return createHash('sha256').update(`${method} ${idempotencyKey}`).digest('base64').slice(0, 22);
 }

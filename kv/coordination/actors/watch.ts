@@ -86,7 +86,10 @@ class Feed {
     this.#nextRead.abort();
   }
 
-  /** A missing register has no version, so a hint that follows it may be older than the deletion. */
+  /**
+   * Applies a change hint, or reads the register again if the hint is not enough. A missing register has no version, so
+   * a hint that follows it may be older than the deletion.
+   */
   #onHint(hint: ChangeHint | null): void {
     if (hint !== null && hint.version <= this.#version) return;
     if (hint?.value === undefined || this.#version === 0) this.#nextRead.abort();

@@ -39,7 +39,7 @@ export interface InstanceSpec {
 
 interface LocalRun extends RunControl {
   readonly run: Run;
-  /** The exit reason cannot tell whether the run recorded its outcome, because an exit signal can be `normal` too. */
+  /** Whether the run has recorded its outcome. The exit reason cannot tell, because an exit signal can be `normal`. */
   hasReturned: boolean;
 }
 
@@ -140,7 +140,7 @@ export class Instance {
     return stored;
   }
 
-  /** A node that is stopping gets no lock, so it could not start the tick. */
+  /** Whether this instance may claim a tick. A node that is stopping gets no lock, so it could not start the tick. */
   #canClaim(): boolean {
     return !this.#spec.stop.aborted && !this.#isNodeStopping();
   }
@@ -155,7 +155,10 @@ export class Instance {
     return record;
   }
 
-  /** After an outage, the record can show a job as running that has ended here. No tick has overlapped with it. */
+  /**
+   * Whether the record shows a job as running that has already ended on this instance, as it can after an outage. A
+   * later tick does not overlap with such a job.
+   */
   #isOutdated(record: ScheduleRecord): boolean {
     return [...this.#local.values()].some(({ run, isInJob }) => !isInJob && runOf(record, run)?.isPending === false);
   }

@@ -162,7 +162,7 @@ export function canTake(record: ScheduleRecord): boolean {
   return nextDue(record) !== undefined && record.running.length < (record.plan.overlap === 'allow' ? RUNNING_MAX : 1);
 }
 
-/** Only manual runs start while the schedule is paused. */
+/** Returns the next tick that may start. Only manual runs start while the schedule is paused. */
 function nextDue({ due, isPaused }: ScheduleRecord): Tick | undefined {
   return due.find(({ id }) => !isPaused || id.endsWith(MANUAL_SUFFIX));
 }

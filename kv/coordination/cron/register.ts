@@ -51,7 +51,10 @@ export class ScheduleRegister {
     return this.upsert((record, nowMs) => record && step(record, nowMs));
   }
 
-  /** The step gets the time of each attempt, because waiting for a quorum can take long. */
+  /**
+   * Applies `step` to the schedule's record, which may not exist yet. The step gets the time of each attempt, because
+   * waiting for a quorum can take long.
+   */
   async upsert(
     step: (record: ScheduleRecord | null, nowMs: number) => ScheduleRecord | null,
   ): Promise<ScheduleRecord | null> {
@@ -96,7 +99,10 @@ export class ScheduleRegister {
   }
 }
 
-/** Only the instance that wrote a change logs it, so each event appears once in the cluster. */
+/**
+ * Logs the events between two versions of a record. Only the instance that wrote a change logs it, so each event
+ * appears once in the cluster.
+ */
 function logChanges(at: Scheduler, before: ScheduleRecord, after: ScheduleRecord): void {
   const { name } = after;
   for (const run of before.running)

@@ -20,7 +20,7 @@ export type LeaseStatus = 'live' | 'suspected' | 'expired' | 'unknown';
 export interface LeaseListener {
   /** A lease has become `suspected` or `expired`. */
   onLeaseFailed(id: LeaseId): void;
-  /** This node has expired the lease. */
+  /** Called when this node has expired the lease. */
   onExpiredHere(record: LeaseRecord): void;
 }
 
@@ -77,7 +77,7 @@ export class LeaseWatcher {
     return lease.isSuspected ? 'suspected' : 'live';
   }
 
-  /** Undefined unless the lease is live or suspected. */
+  /** Returns the record of a lease that is live or suspected, and otherwise undefined. */
   recordOf(id: LeaseId): LeaseRecord | undefined {
     return this.#watched.get(id)?.record;
   }

@@ -14,7 +14,7 @@ export interface LeaseOwner {
   onRenewed(): void;
   /** Everything that is held under the lease must stop now. */
   onLost(silentMs: number): void;
-  /** No lease could be created. Attempts continue while one is needed. */
+  /** Called when no lease could be created. The attempts continue while a lease is needed. */
   onUnavailable(): void;
 }
 
@@ -85,7 +85,10 @@ export class OwnLease {
     this.#isRunning = false;
   }
 
-  /** Each attempt has a new id: an attempt with an unknown outcome may have been applied, and expired since. */
+  /**
+   * Makes one attempt to create a lease. Each attempt has a new id: an attempt with an unknown outcome may have been
+   * applied, and expired since.
+   */
   async #create(): Promise<Term | null> {
     const id = randomId(this.#env, 8);
     const record = this.#record();

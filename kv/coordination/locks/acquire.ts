@@ -128,7 +128,10 @@ function waitError(
   return coordinationError(condition, outcome, { operation, name: describeValue(name) }, signal?.reason);
 }
 
-/** A request that may be nested in another lock is rejected, because that lock must be released. */
+/**
+ * Whether a request stays pending, instead of being rejected, while the OS process exits. A request that may be nested
+ * in another lock is rejected, because that lock must be released.
+ */
 function isLeftWaiting(at: Scheduler, { kind, owner }: Acquisition): boolean {
   if (!exiting.has(at)) return false;
   return kind === 'leader' || ((kind === 'lock' || kind === 'once') && owner === undefined && !hasFunctionHolds(at));

@@ -129,7 +129,7 @@ export class LockHold implements Hold {
     });
   }
 
-  /** `error` is given if another lock of the same function was lost. */
+  /** Marks the lock as lost. `error` is given if another lock of the same function was lost. */
   lose(reason: LossReason, error?: StoreError): void {
     const wasHeld = this.#state === 'held';
     if (wasHeld) this.#state = 'lost';

@@ -103,7 +103,10 @@ function readArguments<T>(
   return [options as WithLockOptions, fn as LockedFunction<T, unknown>];
 }
 
-/** `fn` gets the holds in the order of the names, or null if `ifAvailable` is set and a lock is not free. */
+/**
+ * Acquires the locks, runs `fn` and releases them. `fn` gets the holds in the order of the names, or null if
+ * `ifAvailable` is set and a lock is not free.
+ */
 export async function runWithLocks<T>(
   operation: string,
   kind: LockKind,

@@ -145,7 +145,10 @@ export class ServiceClient {
 
 const hasKind = object({ kind: isString });
 
-/** A call is a channel that closes with its first event, so it needs no process or monitor of its own. */
+/**
+ * Sends a request to the lock server and resolves to its reply. A call is a channel that closes with its first event,
+ * so it needs no process or monitor of its own.
+ */
 export function callService<C extends ServiceCall>(
   at: Scheduler,
   call: C,

@@ -260,7 +260,10 @@ export class LockTable {
     queue.pollTimer = this.#env.setTimer(hasWaiters ? Math.min(queue.backoffMs, slowestMs) : slowestMs, poll, true);
   }
 
-  /** The subscription outlasts the last queue for a while, because most locks are soon followed by another. */
+  /**
+   * Removes a queue. The subscription to changes outlasts the last queue for a while, because another lock is usually
+   * requested soon.
+   */
   #drop(queue: LocalQueue): void {
     this.#queues.delete(queue.key);
     const unsubscribeIfIdle = (): void => {
@@ -395,7 +398,10 @@ export class LockTable {
     this.#applyView(queue);
   }
 
-  /** Only a request's own change moves it out of `new`, so a view that is older than the request cannot affect it. */
+  /**
+   * Updates the local requests from the last known entries of their queue. Only a request's own change moves it out of
+   * `new`, so a view that is older than the request cannot affect it.
+   */
   #applyView(queue: LocalQueue): void {
     const lease = this.#lease.current();
     if (lease === null) return;
@@ -479,8 +485,9 @@ function needsWrite({ state, next }: TrackedRequest): boolean {
 }
 
 /**
- * A steal that follows another new request waits for the next change. In the same change it would remove that request
- * before its grant is reported, so of two steals the first would steal again and win.
+ * Selects the requests for the next change of a queue. A steal that follows another new request waits for a later
+ * change. In the same change it would remove that request before its grant is reported, so of two steals the first
+ * would steal again and win.
  */
 function batchOf(requests: readonly TrackedRequest[]): readonly TrackedRequest[] {
   const added = requests.filter(({ state }) => state === 'new');

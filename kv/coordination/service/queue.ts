@@ -122,7 +122,7 @@ export function applyUpdate(before: readonly QueueEntry[], update: QueueUpdate):
   return grant(queue, systemMs);
 }
 
-/** Grants from the front of the queue while every holder tolerates one more. No request overtakes another. */
+/** Grants requests from the front of the queue while the permits allow another holder. No request overtakes another. */
 function grant(queue: readonly QueueEntry[], sinceMs: number): QueueEntry[] {
   let permits = Infinity;
   return queue.map((entry, holdersAhead) => {

@@ -57,7 +57,10 @@ const RETRY_MS_MAX = 1000;
 
 const lookupsAt: WeakMap<Scheduler, Map<RegisterKey, Lookup>> = new WeakMap();
 
-/** `exited` is a pid that the caller has seen exit, which the cache may not know yet. */
+/**
+ * Returns the pid of a singleton, from the cache or by a lookup. `exited` is a pid that the caller has seen exit, which
+ * the cache may not know yet.
+ */
 export function findSingleton(at: Scheduler, ref: SingletonRef, exited?: Pid): Pid | Promise<Pid> {
   const lookups = lookupsAt.get(at) ?? new KeyMap<Lookup>();
   lookupsAt.set(at, lookups);
@@ -181,7 +184,10 @@ class Locator {
     }
   }
 
-  /** A node that is paused stays connected for a while, so the monitor alone would not reveal a takeover. */
+  /**
+   * Resolves when a cached location is no longer valid. A node that is paused stays connected for a while, so the
+   * monitor alone would not reveal a takeover.
+   */
   async untilInvalid({ pid, token }: Location): Promise<void> {
     const isExited = isDown(this.#self.monitor(pid));
     for (;;) {

@@ -90,7 +90,7 @@ class SingletonName implements NameRegistry {
     });
   }
 
-  /** No other process can be started under the name. */
+  /** Always refuses, because no other process can be started under a singleton's name. */
   register(): boolean {
     return false;
   }

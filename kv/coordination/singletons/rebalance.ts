@@ -54,7 +54,10 @@ export class Rebalancer {
       if (group.length > 1) await runProcess(this.#at, (self) => this.#rebalance(self, group));
   }
 
-  /** `group` has the singletons of one class, oldest first. The oldest one stays, so a lone singleton never moves. */
+  /**
+   * Moves singletons of one class to other nodes. They are listed oldest first. The oldest stays, so a lone singleton
+   * never moves.
+   */
   async #rebalance(self: Self, [oldest, ...others]: RunningSingleton[]): Promise<void> {
     const sent = oldest?.job.sent as SentStart;
     for (; this.#movesLeft > 0 && self.nodes().length > 0; this.#movesLeft--) {
@@ -77,7 +80,10 @@ export class Rebalancer {
     }
   }
 
-  /** Only idle singletons move, because a move kills a singleton whose running call outlasts its shutdown time. */
+  /**
+   * Whether the singleton has no callback in progress. Only idle singletons move, because a move kills a singleton
+   * whose running call outlasts its shutdown time.
+   */
   #isIdle({ pid }: RunningSingleton): boolean {
     const process = pid === null ? undefined : this.#at.find(pid);
     return process !== undefined && (process.server?.pendingCallback ?? null) === null;

@@ -20,7 +20,8 @@ function conditionAdvice({ code, text }: ObservedCondition, hasQuorum: boolean):
 }
 
 /**
- * A node reports missing voters as a condition only once the quorum is lost, so the dashboard adds an earlier warning.
+ * Warns about missing voters while there is still a quorum. A node reports them as a condition only after the quorum is
+ * lost.
  */
 function missingVoterAdvice(status: StoreStatus, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
   if (!status.hasQuorum || status.configuration === null) return [];

@@ -69,7 +69,10 @@ export class EventLog {
     };
   }
 
-  /** The diagnostics channels are shared by all nodes of an OS process, so reports of other nodes must be ignored. */
+  /**
+   * Whether a process belongs to this node. The diagnostics channels are shared by all nodes of an OS process, so
+   * reports of other nodes must be ignored.
+   */
   #isOwn({ nodeAtom: node, creation }: Pid): boolean {
     return node === this.#node.nodeAtom && creation === this.#node.creation;
   }

@@ -56,7 +56,9 @@ export const isQuery: Shape = union({
   process: { id: isShort },
 });
 
-/** The cache key uses only the known fields, so a peer cannot bypass the cache by adding others. */
+/**
+ * Returns the cache key of a query. It uses only the known fields, so a peer cannot bypass the cache by adding others.
+ */
 function keyOf(query: Query): string {
   if (query.kind === 'processes') return `${query.kind} ${query.by} ${query.find}`;
   return query.kind === 'process' ? `${query.kind} ${query.id}` : query.kind;

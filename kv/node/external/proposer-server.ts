@@ -174,7 +174,10 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
     return page && { cells: page.cells.map(([key, { cell }]) => [key, withoutValue(cell)]), cursor: page.cursor };
   }
 
-  /** A watch reads or lists after it has subscribed to the learner, so it misses no change if the hints start here. */
+  /**
+   * Subscribes to the backend's change hints once the bucket is watched. A watch reads or lists after it has subscribed
+   * to the learner, so it misses no change if the hints start here.
+   */
   #followIfWatched(): void {
     if (this.#shared.learner?.isWatched === true)
       this.#unsubscribe ??= this.#store.backend.onChange(this.#keys.prefix, this.#onHint);

@@ -21,7 +21,10 @@ export function bucketPrefix(bucket: string, selector: Selector | null = null): 
   return prefixOf('$bucket', bucket) + (selector === null ? '' : commonPart(selector));
 }
 
-/** A key begins with its type and size. They move to the end, so that the keys of a selector have a common prefix. */
+/**
+ * Converts a key of the store to a key of the backend. A key begins with its type and size. They move to the end, so
+ * that the keys of a selector have a common prefix.
+ */
 export function toRegisterKey(prefix: RegisterKey, key: Key): RegisterKey {
   const body = bodyOf(key);
   const head = key.slice(0, key.length - body.length);

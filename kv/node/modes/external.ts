@@ -69,7 +69,9 @@ function backendOf({ postgres, redis }: QuorateOptions): BackendSettings {
   });
 }
 
-/** Without `listen`, only instances on this machine can link to the node. */
+/**
+ * Chooses the node's name and listen address. Without `listen`, only instances on this machine can link to the node.
+ */
 async function addressOf({ name, listen }: QuorateOptions): Promise<NodeOptions & { name: string }> {
   if (listen === undefined) {
     if (name === undefined) return { name: await uniqueName('127.0.0.1', 0, machineTag()) };

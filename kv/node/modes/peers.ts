@@ -33,7 +33,10 @@ export async function possibleNames({ name, peers, listen = {} }: Naming): Promi
   return freeFirst(names);
 }
 
-/** A node that finds its port in use waits 5 s for the previous owner to exit, so a free port is tried first. */
+/**
+ * Moves a name whose port is free to the front, because a node that finds its port in use waits 5 s for the previous
+ * owner to exit.
+ */
 async function freeFirst(names: string[]): Promise<string[]> {
   if (names.length === 1) return names;
   for (const first of names) if (await seemsFree(first)) return [first, ...names.filter((other) => other !== first)];

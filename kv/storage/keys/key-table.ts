@@ -183,8 +183,9 @@ export class KeyTable implements Entries {
   }
 
   /**
-   * A finished put or erasure is unlikely to be used again, so it is packed while it is in the CPU cache. A key that a
-   * change has deleted stays, because a lock is often taken again. Only a change leaves a promise for its next ballot.
+   * Ends the work on the selected key. A finished put or erasure is unlikely to be used again, so it is packed while it
+   * is in the CPU cache. A key that a change has deleted stays, because a lock is often taken again. Only a change
+   * leaves a promise for its next ballot.
    */
   #deselect(): void {
     const held = this.#held;

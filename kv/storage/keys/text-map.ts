@@ -55,7 +55,7 @@ export class TextMap {
     return this.#blockAt(address).value(address & WORD_MASK, read);
   }
 
-  /** `freeze` can find marked records without scanning all blocks. */
+  /** Stores a record. With `isMarked`, `freeze` can find the record without scanning all blocks. */
   set(key: string, value: Written, isMarked = false): void {
     const hash = hashOf(key);
     const slot = this.#find(key, hash);

@@ -209,7 +209,8 @@ export class Watcher {
       reason,
     );
     const baseMs = this.#subscription.isPollingOnly ? POLL_WITHOUT_FEED_MS : POLL_MS;
-    // The estimate grows gradually, because a poll that is suddenly slow has waited for a quorum or for the reader.
+    // The estimated cost of a poll grows only gradually. A poll that is suddenly slow has waited for a quorum or for
+    // the consumer of the events, which is no reason to poll less often.
     this.#pollDurationMs = Math.min(env.now() - startedMs, 2 * this.#pollDurationMs + POLL_ESTIMATE_STEP_MS);
     this.#pollIntervalMs = Math.max(baseMs * (0.8 + 0.4 * env.random()), POLL_PAUSE_FACTOR * this.#pollDurationMs);
   }

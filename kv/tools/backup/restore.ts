@@ -27,7 +27,10 @@ export type RestoreCounts = Record<Result, number>;
 
 const asOutcome = plainStyle((outcome) => outcome);
 
-/** `buckets` are the buckets that the cluster runs. `onProgress` gets the number of keys that are done. */
+/**
+ * Writes the keys of a backup to the cluster. `buckets` are the buckets that the cluster runs. `onProgress` gets the
+ * number of keys that are done.
+ */
 export async function restoreBackup(
   backup: Backup,
   buckets: readonly string[],

@@ -63,8 +63,8 @@ function printConditions(connection: Connection): () => void {
 }
 
 /**
- * A completed replacement succeeds again so that it can be retried. Swapped arguments look the same, so this prints a
- * hint.
+ * Prints a hint if the replacement has already happened. The command then succeeds so that it can be retried, but the
+ * user may have swapped the arguments.
  */
 function warnIfReplaced({ leaving, joining }: ReplaceCommand, { members }: ClusterStatus): void {
   if (members.includes(leaving) || !members.includes(joining)) return;

@@ -149,7 +149,10 @@ async function namedNodes({ name, peers, port, dataDir }: TargetNode): Promise<s
   }
 }
 
-/** The name appears in the list of lock holders, so it includes the host and the pid. */
+/**
+ * Returns a unique node name for this command. The name appears in the list of lock holders, so it includes the host
+ * and the pid.
+ */
 function ownName(): string {
   const host = hostname()
     .replaceAll(/[^\w-]+/g, '-')
@@ -195,7 +198,10 @@ export function statusAt({ node, name }: Connection, timeoutMs: number = STATUS_
   );
 }
 
-/** A node knows only its own connections, so the other members are asked about theirs. */
+/**
+ * Describes the broken connections between members. A node knows only its own connections, so the other members are
+ * asked about theirs.
+ */
 export async function findPartitions(connection: Connection, status: ClusterStatus): Promise<string[]> {
   const others = membersIn(status.configuration, 'voting', 'catching_up', 'failed').filter(
     (one) => one !== status.node,

@@ -30,8 +30,9 @@ export interface Guest {
 }
 
 /**
- * `bucketsOf` selects the buckets that the guest runs, by default only the lock bucket. Rejects as `connectToCluster`
- * does, and with `unreachable` if there is no quorum or the cluster runs without locks.
+ * Joins the cluster as a temporary non-voting node. `bucketsOf` selects the buckets that the guest runs, by default
+ * only the lock bucket. Rejects as `connectToCluster` does, and with `unreachable` if there is no quorum or the cluster
+ * runs without locks.
  */
 export async function startGuest(
   target: TargetNode & { readonly quorumMs?: number; readonly leaseMs?: number },
@@ -92,7 +93,10 @@ async function followVoter(self: Self, dataDir: string, onVoter: (name: string) 
   }
 }
 
-/** In a first deployment, the command may start before the nodes have bootstrapped the cluster. */
+/**
+ * Waits until the cluster has members. In a first deployment, the command may start before the nodes have bootstrapped
+ * the cluster.
+ */
 async function waitForBootstrap(connection: Connection, timeoutMs: number): Promise<ClusterStatus> {
   for (const until = realEnv.now() + timeoutMs; ; await sleep(realEnv, POLL_MS)) {
     const status = await statusAt(connection);

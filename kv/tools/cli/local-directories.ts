@@ -54,7 +54,10 @@ export async function nodeIn(path: string): Promise<string | null> {
   return (await inspectDataDirectory(path).catch(() => null))?.node ?? null;
 }
 
-/** `node` is set for a subdirectory that `nodeDirectory` has named. Throws `state_unusable`. */
+/**
+ * Lists the subdirectories in order. `node` is set for a subdirectory that `nodeDirectory` has named. Throws
+ * `state_unusable`.
+ */
 export function subdirectories(directory: string): { readonly path: string; readonly node: string | null }[] {
   try {
     return readdirSync(directory, { withFileTypes: true })

@@ -72,7 +72,10 @@ export async function runNodeCommand(command: NodeCommand, startSession: StartSe
   }
 }
 
-/** A pipe is read from the start, so that the exit code after a signal can reflect whether code was left to run. */
+/**
+ * Returns the code to run: the argument of `--eval`, or piped input. A pipe is read from the start, so that the exit
+ * code after a signal can reflect whether code was left to run.
+ */
 function scriptOf({ code, repl }: NodeCommand): Work['given'] {
   if (code !== undefined || repl !== undefined || !hasPipedInput()) return code ?? null;
   const input = new PassThrough().on('error', () => undefined); // `runPiped` reports the error.

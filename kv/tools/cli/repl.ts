@@ -52,7 +52,10 @@ export function runTerminal({ session, input, output, signal, onShow }: Terminal
   return new Promise((resolve) => server.once('exit', () => resolve()));
 }
 
-/** In a shared directory, another user could replace the history file with a symlink, which Node.js would follow. */
+/**
+ * Whether only this user can write to the directory. In a shared directory, another user could replace the history file
+ * with a symlink, which Node.js would follow.
+ */
 function isPrivate(directory: string): boolean {
   try {
     const { uid, mode } = statSync(directory);

@@ -34,7 +34,10 @@ function plain(text: string): string {
   return text.replace(/[^\n]+/g, (line) => plainText(line, Infinity));
 }
 
-/** An error with a `code` is printed without its stack trace, because its message explains the problem. */
+/**
+ * Formats an uncaught value. An error with a `code` is printed without its stack trace, because its message explains
+ * the problem.
+ */
 function describeThrown(thrown: unknown, colors: boolean): string {
   if (!(thrown instanceof Error)) return `Uncaught ${formatValue(thrown, colors)}`;
   return plain(

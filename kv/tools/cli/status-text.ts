@@ -8,7 +8,9 @@ import {
   type ConfigStatus,
 } from '../../membership/status.ts';
 
-/** `partitions` are the broken connections that other members report. */
+/**
+ * Returns the lines that `quorate status` prints. `partitions` are the broken connections that other members report.
+ */
 export function describeStatus(status: ClusterStatus, partitions: readonly string[] = []): string[] {
   const { node, cluster, configuration, connected, clusterSize, buckets, nonVoters, waits } = status;
   const lines = [`[quorum:${isAnswered(status) ? 'yes' : 'no'}] [cluster:${connected}/${clusterSize}] seen by ${node}`];

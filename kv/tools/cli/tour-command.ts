@@ -27,7 +27,7 @@ export async function runTourCommand(
   }
 }
 
-/** The tour ends with two nodes killed, so the REPL needs a restarted cluster. */
+/** Restarts the cluster and opens a REPL. The restart is needed because the tour ends with two nodes killed. */
 async function playground(tour: Tour): Promise<void> {
   process.stdout.write('\nRestarting all three nodes with the keys that they stored on disk.\n');
   await tour.stopNodes();

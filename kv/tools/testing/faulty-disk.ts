@@ -130,7 +130,10 @@ export class FaultyDisk {
     this.#syncedNames = new Map(names);
   }
 
-  /** Each write survives completely, partly or not at all, independently of the others. */
+  /**
+   * Returns the part of an unsynced write that survives a power loss. Each write survives completely, partly or not at
+   * all, independently of the others.
+   */
   #torn({ position, bytes }: Patch): Patch {
     const kept = this.#random.pick([0, bytes.length, this.#random.below(bytes.length + 1)]);
     return { position, bytes: bytes.subarray(0, kept) };

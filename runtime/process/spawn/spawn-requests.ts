@@ -113,7 +113,10 @@ export class SpawnRequests {
     }
   }
 
-  /** `from` is the node that replied. It is null if this node replied, possibly on behalf of an unreachable target. */
+  /**
+   * Handles the reply to a spawn request. `from` is the node that replied. It is null if this node replied, possibly on
+   * behalf of an unreachable target.
+   */
   onReply(reply: SpawnReplySignal, from: Atom | null): void {
     const { ref, result } = reply;
     const pending = this.#pending.get(this.#scheduler.countOf(ref));
@@ -193,7 +196,10 @@ export const PLACED_SPAWN: Readonly<Record<keyof (PlacedSpawnOptions & WithMonit
   monitor: true,
 };
 
-/** `spawnRequest` replies with `badopt` to an unknown option, whereas `spawn` rejects with `badarg`. */
+/**
+ * Whether all options of a spawn request are valid. `spawnRequest` replies with `badopt` to an unknown option, whereas
+ * `spawn` rejects with `badarg`.
+ */
 export function hasKnownOptions(options: SpawnRequestOptions): boolean {
   const { monitor, reply } = options;
   for (const name in options) if (!(name in PLACED_SPAWN) && name !== 'reply' && name !== 'replyTag') return false;

@@ -36,8 +36,9 @@ export function describeRaised(thrown: unknown): readonly [Atom, unknown] {
 }
 
 /**
- * `Self.exit` reads the strings `'normal'`, `'shutdown'` and `'kill'` as atoms. A string in the kit is always a binary,
- * so the agent passes it as bytes, which `Self.exit` leaves alone.
+ * Returns an exit reason that `Self.exit` does not convert. `Self.exit` reads the strings `'normal'`, `'shutdown'` and
+ * `'kill'` as atoms. A string in the kit is always a binary, so the agent passes it as bytes, which `Self.exit` leaves
+ * alone.
  */
 export function exactReason(reason: unknown): unknown {
   return typeof reason === 'string' ? new TextEncoder().encode(reason) : reason;

@@ -91,7 +91,10 @@ export class Names {
     return node === undefined ? { a: value.name } : { node };
   }
 
-  /** The second element of a pair may be a stack trace. Stack traces differ between runtimes, so it is masked. */
+  /**
+   * Encodes the elements of a tuple. The second element of a pair may be a stack trace. Stack traces differ between
+   * runtimes, so it is masked.
+   */
   #encodeTuple(term: readonly unknown[]): Json[] {
     if (term.length === 2 && isStack(term[1])) return [this.encode(term[0]), { a: '$stack' }];
     return term.map((item) => this.encode(item));

@@ -18,7 +18,10 @@ export interface Actor {
   run<T>(job: (self: Self) => T | Promise<T>): Promise<T>;
 }
 
-/** `onMessage` receives the messages that arrive between jobs. Messages that match `keep` stay in the mailbox. */
+/**
+ * Spawns a process that runs jobs one at a time. `onMessage` receives the messages that arrive between jobs. Messages
+ * that match `keep` stay in the mailbox.
+ */
 export function createActor(
   scheduler: Scheduler,
   trapExit: boolean,

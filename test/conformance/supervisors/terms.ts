@@ -74,7 +74,10 @@ function isStack(term: unknown): boolean {
   return term.every((frame) => isTuple(frame) && frame.length === 4 && String(frame[0]) === 'js');
 }
 
-/** The kit's start function: as a supervisor reports it, as a function, or as a module export (see tree.ts). */
+/**
+ * Whether a term is the kit's start function, in any form that a supervisor reports: a function or a module export (see
+ * tree.ts).
+ */
 function isStart(term: unknown): boolean {
   if (isTuple(term)) return term.length === 3 && term[1] === 'kitStart';
   if (typeof term === 'function') return term.name === 'kitStart';

@@ -24,7 +24,7 @@ const NOT_FOUND = { ok: false, error: 'not_found', outcome: 'not-applied' };
 
 function processOf(quorate: Quorate, name: string): Pid {
   const pid = quorate.node.whereis(name);
-  assert.ok(isPid(pid), `${name} is registered`);
+  assert.ok(isPid(pid), `${name} is not registered`);
   return pid;
 }
 

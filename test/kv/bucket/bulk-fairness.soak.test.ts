@@ -59,7 +59,7 @@ for (const [what, fill] of Object.entries(MASS_EXPIRIES)) {
       const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
       await sampling;
-      assert.ok(most > 0 && most < KEYS.length / 2, `${most} in one turn`);
+      assert.ok(most > 0 && most < KEYS.length / 2, `unexpected number of keys in one turn of the event loop: ${most}`);
     }));
 }
 

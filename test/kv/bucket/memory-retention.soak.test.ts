@@ -80,7 +80,7 @@ test('pausing a new schedule retains no memory for the other schedules', async (
   const paused = names.map((name) => cron.pause(name));
   const bytes = (retainedHeap() - before) / names.length;
   await Promise.all(paused);
-  assert.ok(bytes < 10_000, `${bytes} bytes for each`);
+  assert.ok(bytes < 10_000, `too much memory is retained: ${bytes} bytes per operation`);
 });
 
 test('the buffer of pending disk writes is bounded, and a write that does not fit is retried', async (t) => {

@@ -99,7 +99,7 @@ for (const role of ROLES) {
         await eventually(() => node.whereis(name)?.equals(pid) === false && load.answered.size > before + 50);
       }
       await load.end();
-      assert.ok(load.answered.size > 100, `${load.answered.size} puts were answered`);
+      assert.ok(load.answered.size > 100, `too few puts were answered: ${load.answered.size}`);
       for (const error of load.errors) assert.ok(error === 'no_quorum' || error === 'unknown', String(error));
       await assertKept(nodes, load, {});
     });

@@ -40,7 +40,10 @@ const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
 const quorate = await startQuorate({ ...options, modules: startable(Room) });
 const name = Paxtor.name('counter', Counter, CALL);
 
-/** The supervisor tolerates no restart, so it is alive only if it has never seen a failure. */
+/**
+ * Starts a supervisor with one singleton. The supervisor tolerates no restart, so it is alive only if it has never seen
+ * a failure.
+ */
 function startTree(): Promise<Pid> {
   return quorate.node.run(async (self) => {
     const started = await Supervisor.startLink({ children: [Paxtor.childSpec('counter', Counter)], intensity: 0 });

@@ -11,7 +11,10 @@ import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { paxosKvOf } from '../kit/bind-to-node.ts';
 
-/** Each file operation first waits for `delay`, which gets the path of its directory. */
+/**
+ * Starts a node on a slow simulated disk. Each file operation first waits for `delay`, which gets the path of its
+ * directory.
+ */
 function start(env: VirtualEnv, delay: (path: string) => Promise<unknown>, log = new LogRecorder()): Promise<Quorate> {
   const directory = (path: string) => new FaultyDisk(new Random(1)).open(() => delay(path));
   return startQuorate({

@@ -225,7 +225,7 @@ it('while too few members vote, retries are rate limited across operations, and 
   cluster.deliverAll();
   reset(cluster);
   pass(1000);
-  assert.ok(cluster.messages <= 40, `${cluster.messages} messages in a second`);
+  assert.ok(cluster.messages <= 40, `too many messages in one second: ${cluster.messages}`);
   second.active = true;
   pass(200);
   for (const put of puts) assert.equal(resultOf(cluster.outcomeOf(put)), 'value');

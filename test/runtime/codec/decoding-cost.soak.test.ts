@@ -153,7 +153,7 @@ test('objects with numeric keys are stored sparsely, both when decoded and when 
   const copy = copyTerm(sent) as Record<string, unknown>[];
   const usedWithCopy = process.memoryUsage().heapUsed - before;
   assert.deepEqual([sent.length, sent[0], copy.at(-1)], [items, { 1023: 1 }, { 1023: 1 }]);
-  assert.ok(usedBytes < 5000 * items, `${usedBytes / items} bytes each`);
+  assert.ok(usedBytes < 5000 * items, `decoding took too much memory: ${usedBytes / items} bytes per item`);
   assert.ok(usedWithCopy < 10_000 * items, `${usedWithCopy / items} bytes each with its copy`);
 });
 

@@ -13,7 +13,7 @@ function assertCheap(run: () => void): void {
   const before = process.cpuUsage();
   run();
   const { user } = process.cpuUsage(before);
-  assert.ok(user < 100_000, `${user / 1000} ms`);
+  assert.ok(user < 100_000, `the description took too long: ${user / 1000} ms`);
 }
 
 const LARGE: Readonly<Record<string, () => unknown>> = {

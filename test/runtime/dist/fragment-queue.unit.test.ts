@@ -123,6 +123,6 @@ for (const sender of ['a', null]) {
     };
     while (!queue.idle) queue.round(sink);
     assert.deepEqual([out, queue.bytes], [labels, 0]);
-    assert.ok(reads < 30 * labels.length, `${reads} field reads`);
+    assert.ok(reads < 30 * labels.length, `the queue did too much work: ${reads} field reads`);
   });
 }

@@ -22,5 +22,5 @@ for (const size of [10_000, 100_000])
     const send = (): boolean => outbox.send({ kind: 'send', from: pid, to: pid, message: new Uint8Array(size) });
     assert.equal(Array.from({ length: 300 }, send).at(-1), false);
     assert.equal(onOverload.mock.callCount(), 1);
-    assert.ok(outbox.pendingBytes < 1.2e6, `${outbox.pendingBytes} bytes are pending`);
+    assert.ok(outbox.pendingBytes < 1.2e6, `too many bytes are pending: ${outbox.pendingBytes}`);
   });

@@ -67,7 +67,10 @@ export interface Cancellation {
 const BURST_MS = 100;
 const LEASES_MS: readonly number[] = [250, 500, 1000, 2000];
 
-/** A reset waits for the lease duration of the node that makes it, so a run with resets has one duration. */
+/**
+ * Draws the parameters of a lock workload. A reset waits for the lease duration of the node that makes it, so a run
+ * with resets has one duration.
+ */
 export function drawLockParameters(
   random: Random,
   spec: LockSpec,

@@ -151,7 +151,7 @@ export class LockWorkload implements CallerContext {
       .map((key) => `${site.name} still stores ${Array.from(decodeKey(key) as unknown[], String).join(' ')}`);
   }
 
-  /** In Postgres mode, each running node keeps one lease. */
+  /** Lists the registers that should be gone from Postgres. Each running node may keep one lease. */
   #leftInPostgres(): string[] {
     const rows = [...(this.world.postgres?.tables.registers.values() ?? [])];
     const keys = rows.flatMap(({ key, value }) => (value === null ? [] : key));

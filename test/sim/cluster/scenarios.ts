@@ -20,7 +20,7 @@ export function loadFor(off: string | undefined, isSmall = false): Promise<Syste
   return system;
 }
 
-/** `load` returns the library that is simulated. */
+/** Creates a scenario of the cluster simulation. `load` returns the library that is simulated. */
 export function createClusterScenario(
   name: string,
   about: string,

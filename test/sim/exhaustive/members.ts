@@ -29,7 +29,7 @@ type MemberAcceptor = Acceptor & { syncedEpoch: number };
 type Page = Progress & SourceState;
 
 const PAIRED = 0x10000;
-/** The clock of a copy before each step. It exceeds every round of a scenario, so that a decrease can be detected. */
+/** An acceptor's clock before each step. It exceeds every round of a scenario, so that a decrease can be detected. */
 const CLOCK = 1_000_000;
 
 export class Members {

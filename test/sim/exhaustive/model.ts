@@ -198,7 +198,10 @@ export class Model {
     return observers >= quorumSize(size) ? null : `an erase was proposed with only ${observers} observations`;
   }
 
-  /** With `isPollingOnly`, the state is unchanged since it was decoded, so only this member is encoded again. */
+  /**
+   * Delivers a request to member `m`. `isAlone` means that the state is unchanged since it was decoded, so only this
+   * member has to be encoded again.
+   */
   #deliver(state: State, m: number, request: number, isAlone: boolean): void {
     const arrived = this.arrived(state, m, request);
     if (arrived === null) return;

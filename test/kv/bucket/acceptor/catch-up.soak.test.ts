@@ -37,7 +37,10 @@ async function peakConcurrentFetches(count: number, bytes: number): Promise<numb
 
 test('a member that catches up fetches few large values at a time, but many small ones', async () => {
   const [large, small] = [await peakConcurrentFetches(30, 400_000), await peakConcurrentFetches(1500, 10)];
-  assert.ok(large > 0 && large <= 2 && small > 20, `${large} large ones, ${small} small ones`);
+  assert.ok(
+    large > 0 && large <= 2 && small > 20,
+    `concurrent fetches: ${large} for large values (expected 1 or 2), ${small} for small values (expected over 20)`,
+  );
 });
 
 test('a member that catches up asks again after it has received a malformed key listing', (t) =>

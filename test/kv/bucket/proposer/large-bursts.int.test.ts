@@ -71,7 +71,7 @@ test('members throttle large replies to a non-voting node, which cannot know the
       most = Math.max(most, (inTurn += bytes));
     });
     await Promise.all(KEYS.map((key) => kvOf(client).delete(key, { timeoutMs: 60_000 })));
-    assert.ok(most > 500_000 && most < 5e6, `${most} bytes in a turn`);
+    assert.ok(most > 500_000 && most < 5e6, `expected 0.5 to 5 MB in one turn, not ${most} bytes`);
   }));
 
 test('a steady stream of reads recovers after a burst that timed out', () =>
@@ -105,6 +105,6 @@ test('a single-member cluster spreads a burst of large reads from another thread
     const request = { kind: 'get', key: canonicalKey('large'), timeoutMs: 60_000 } as const;
     let answered = 0;
     for (const _ of KEYS) proposer?.run(createOperationOf(request, realEnv, realEnv.now(), () => answered++));
-    assert.ok(answered < 10, `${answered} at once`);
+    assert.ok(answered < 10, `too many operations were answered at once: ${answered}`);
     await until(() => answered === KEYS.length);
   }));

@@ -86,5 +86,5 @@ test('a burst of appends on the thread of the bucket is not announced all at onc
       top = head?.open.at(-1) ?? head?.done ?? 0;
     }
     assert.equal(new Set((await burst).map(({ ver }) => ver)).size, 500);
-    assert.ok(most < 20, `${most} at once`);
+    assert.ok(most < 20, `too many operations ran at once: ${most}`);
   }));

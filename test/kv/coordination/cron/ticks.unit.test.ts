@@ -70,9 +70,9 @@ const RECURRING: Record<string, Matcher> = {
 const CLOCK_CHANGES: Record<string, readonly string[]> = {
   [BERLIN]: ['2027-03-28', '2026-10-25'],
   'America/New_York': ['2026-03-08', '2026-11-01'],
-  'Australia/Lord_Howe': ['2025-10-04', '2026-04-04'], // By 30 minutes.
-  'Antarctica/Troll': ['2025-03-30', '2025-10-26'], // By two hours.
-  'Pacific/Chatham': ['2025-09-27', '2025-04-05'], // At 2:45.
+  'Australia/Lord_Howe': ['2025-10-04', '2026-04-04'], // Shifts by 30 minutes.
+  'Antarctica/Troll': ['2025-03-30', '2025-10-26'], // Shifts by two hours.
+  'Pacific/Chatham': ['2025-09-27', '2025-04-05'], // Shifts at 2:45.
   'America/Havana': ['2023-03-12', '2023-11-05'], // Skips and repeats midnight.
   'America/Sao_Paulo': ['2017-10-15', '2018-02-18'], // Goes back into the previous day.
   'Asia/Kathmandu': ['1985-12-31'], // By 15 minutes.

@@ -49,7 +49,10 @@ for (const end of ['stop', 'crash'] as const)
       const endedMs = cluster.now.getTime();
       await cluster.restart(n1);
       assert.ok((await lock(n1)).token > first.token);
-      assert.ok(cluster.now.getTime() - endedMs < 500, `${cluster.now.getTime() - endedMs} ms`);
+      assert.ok(
+        cluster.now.getTime() - endedMs < 500,
+        `the lock was granted too late: after ${cluster.now.getTime() - endedMs} ms`,
+      );
     }));
 
 test('an observer sees the next leader after the members have restarted empty', () =>

@@ -29,7 +29,10 @@ test('a partitioned holder goes from held to doubtful to lost, and has time to s
     const states = new Set<unknown>();
     await cluster.until(() => (states.add(first.hold?.state), second.hold !== null));
     assert.deepEqual([...states, first.result], ['held', 'doubtful', 'lost', 'lock_lost']);
-    assert.ok(second.grantedMs - first.lostMs >= stopMs, `${second.grantedMs - first.lostMs} ms to stop`);
+    assert.ok(
+      second.grantedMs - first.lostMs >= stopMs,
+      `the first holder had only ${second.grantedMs - first.lostMs} ms to stop`,
+    );
     assert.ok(second.grantedMs - cutMs < 1.2 * leaseMs, `takeover after ${second.grantedMs - cutMs} ms`);
   }));
 
@@ -43,7 +46,10 @@ test('a holder still has time to stop when the partition heals just after it has
     await cluster.until(() => first.lostMs > 0);
     cluster.heal();
     await cluster.until(() => second.hold !== null);
-    assert.ok(second.grantedMs - first.lostMs >= stopMs, `${second.grantedMs - first.lostMs} ms to stop`);
+    assert.ok(
+      second.grantedMs - first.lostMs >= stopMs,
+      `the first holder had only ${second.grantedMs - first.lostMs} ms to stop`,
+    );
   }));
 
 test('a doubtful hold is held again after a partition of half the lease', () =>
@@ -235,7 +241,7 @@ test('a lock that reaches withLocks after another one was lost is released', (t)
     }),
   ));
 
-/** With `threads: 0`, a blocked main thread also stops the renewals. */
+/** Runs `fn` on a node with `threads: 0`, where a blocked main thread also stops the lease renewals. */
 function withBlockableNode(ownLeaseMs: number, fn: () => Promise<void>): Promise<void> {
   return withCluster(async (cluster) => {
     const [{ node }] = (await cluster.startSettledWith({ clusterSize: 1, leaseMs: ownLeaseMs }, 1)) as [Quorate];

@@ -49,7 +49,10 @@ class Programs {
     return reply as [number, string];
   }
 
-  /** A call that was sent to the failed instance is not repeated, so it may time out or lose its connection. */
+  /**
+   * Waits until a call succeeds from every other instance. A call that was sent to the failed instance is not repeated,
+   * so it may time out or lose its connection.
+   */
   async untilCallsSucceed(besides: string): Promise<void> {
     const succeeds = (program: Program): Promise<boolean> => program.ask('probe') as Promise<boolean>;
     await Promise.all(this.others(besides).map((program) => until(() => succeeds(program))));

@@ -13,7 +13,7 @@ import { Where } from './kit.ts';
 const LONG_TIMEOUT = { timeoutMs: 60_000 };
 const onThread = { id: 'far', start: { server: Where, thread: 2 } };
 
-/** Only the first node has worker threads. */
+/** Starts a cluster in which only the first node has worker threads. */
 async function startNodes(t: TestContext, clusterSize: number): Promise<[Quorate, ...Quorate[]]> {
   const peers = Array.from({ length: clusterSize }, (_, i) => `n${i + 1}@127.0.0.1`);
   const epmd = { port: await freePort() };

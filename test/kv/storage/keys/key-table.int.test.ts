@@ -43,7 +43,7 @@ test('large entries are listed a few at a time', () => {
   const table = new KeyTable();
   for (let i = 0; i < 200; i++) table.set('x'.repeat(100_000 + i), entryOf(new Random(1), 1));
   const { length } = [...table.from(0, 2000)];
-  assert.ok(length > 0 && length < 20, `${length} at once`);
+  assert.ok(length > 0 && length < 20, `expected 1 to 19 entries at once, not ${length}`);
 });
 
 test('a listing returns each remaining key once, even if the table changes between its time slices', async () => {

@@ -259,7 +259,7 @@ test('a slow reader gets a bounded number of buffered events, then a gap, and th
       }
       if (event.kind === 'value') values.push(event.value);
     }
-    assert.ok(values.length <= 15, `${values.length} events waited`);
+    assert.ok(values.length <= 15, `too many events were buffered: ${values.length}`);
     assert.deepEqual(
       values,
       values.map((_, i) => i + 1),

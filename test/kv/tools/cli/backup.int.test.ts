@@ -166,7 +166,8 @@ test('a backup during writes contains every write that was acknowledged before i
       return [await kv.get('count${i}'), ver, !history.includes(null)];`)) as [number, number, boolean];
     const most = after[i] ?? 0;
     assert.ok(least < most, 'the writer ran during the backup');
-    for (const value of [count, latest]) assert.ok(least <= value && value <= most, `${value} in ${least}..${most}`);
+    for (const value of [count, latest])
+      assert.ok(least <= value && value <= most, `${value} is not between ${least} and ${most}`);
     assert.ok(hasHistory);
   }
 });

@@ -185,7 +185,7 @@ test('the cookie file is readable only by its owner, and an empty cookie file gi
   assertFailure(await machine.run(['node', '1', '--data-dir', directory, '--eval', '1']), 'state', /cookie is empty/);
 });
 
-/** `QUORATE` in the line stands for the command. */
+/** Runs a shell command line, in which `QUORATE` stands for the `quorate` command. */
 function inShell(machine: Machine, line: string): Promise<Ended> {
   return machine.startShell(line.replace(/\bQUORATE\b/, `'${process.execPath}' '${COMMAND}'`)).ended;
 }

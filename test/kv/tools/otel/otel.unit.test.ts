@@ -52,7 +52,10 @@ test('the OpenTelemetry SDK collects the same metrics as Prometheus until the no
     assert.equal(seen.get(`quorate_operation_seconds_count ${JSON.stringify(of)}`), 1);
     assert.equal(seen.get(`quorate_operation_seconds_bucket ${JSON.stringify({ ...of, le: '+Inf' })}`), 1);
     // The SDK has more samples if a new series has appeared since the text was rendered.
-    assert.ok(samples.length > 0 && seen.size >= samples.length, `${seen.size} of ${samples.length}`);
+    assert.ok(
+      samples.length > 0 && seen.size >= samples.length,
+      `the SDK has only ${seen.size} of ${samples.length} samples`,
+    );
     stop();
     await paxosKvOf(first).put('another', 1);
     // The SDK keeps reporting the last value that it observed.

@@ -95,7 +95,8 @@ function isSystemTree({ name, runs, children }: Branch): boolean {
 }
 
 /**
- * A dynamic supervisor may have many similar children without ids, so only those with the longest mailboxes are shown.
+ * Selects the children to display. A dynamic supervisor may have many similar children without ids, so only those with
+ * the longest mailboxes are shown.
  */
 function shownOf(children: readonly Branch[]): readonly Branch[] {
   if (children.some(({ child }) => child !== null)) return children;
