@@ -150,11 +150,11 @@ export interface Quorate {
  * - `backend_unavailable` if Postgres or Redis cannot be used within 10 s.
  * - `timeout` if the start makes no progress for 60 s.
  */
-export async function startQuorate(given: QuorateOptions = {}): Promise<Quorate> {
-  assertOptions(given, 'startQuorate');
-  const options: QuorateOptions = withEnvironment(given, process.env);
-  assertQuorateOptions(options);
-  return startOnce(options, () => deploy(options));
+export async function startQuorate(options: QuorateOptions = {}): Promise<Quorate> {
+  assertOptions(options, 'startQuorate');
+  const settings: QuorateOptions = withEnvironment(options, process.env);
+  assertQuorateOptions(settings);
+  return startOnce(settings, () => deploy(settings));
 }
 
 async function deploy(options: QuorateOptions): Promise<RunningQuorate> {

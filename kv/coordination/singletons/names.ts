@@ -158,10 +158,10 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
  * const pid = await Paxtor.whereis(Paxtor.name('visits', Counter));
  * ```
  */
-export function whereis<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
-export function whereis(given: ViaName): Promise<Pid>;
-export async function whereis(given: ViaName): Promise<Pid> {
-  const ref = refOf('Paxtor.whereis', given);
+export function whereis<Server>(singleton: NameOfServer<Server>): Promise<ServerPid<Server>>;
+export function whereis(singleton: ViaName): Promise<Pid>;
+export async function whereis(singleton: ViaName): Promise<Pid> {
+  const ref = refOf('Paxtor.whereis', singleton);
   const at = runningScheduler() ?? (await refuseNoNode());
   // The caller may have just seen the process exit. The cache needs a turn to see that too.
   await afterTurn(at.env);
@@ -176,10 +176,10 @@ export async function whereis(given: ViaName): Promise<Pid> {
  * const isRunning = (await Paxtor.lookup(counter)) !== undefined;
  * ```
  */
-export function lookup<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server> | undefined>;
-export function lookup(given: ViaName): Promise<Pid | undefined>;
-export function lookup(given: ViaName): Promise<Pid | undefined> {
-  const ref = refOf('Paxtor.lookup', given);
+export function lookup<Server>(singleton: NameOfServer<Server>): Promise<ServerPid<Server> | undefined>;
+export function lookup(singleton: ViaName): Promise<Pid | undefined>;
+export function lookup(singleton: ViaName): Promise<Pid | undefined> {
+  const ref = refOf('Paxtor.lookup', singleton);
   return inCallerOrHelper('not-applied', (self) => lookUpSingleton(self, ref));
 }
 
@@ -193,10 +193,10 @@ export function lookup(given: ViaName): Promise<Pid | undefined> {
  *
  * If no other node can run the singleton, it stays where it is. Rejects as a call to the name does.
  */
-export function move<Server>(given: NameOfServer<Server>): Promise<ServerPid<Server>>;
-export function move(given: ViaName): Promise<Pid>;
-export function move(given: ViaName): Promise<Pid> {
-  const ref = refOf('Paxtor.move', given);
+export function move<Server>(singleton: NameOfServer<Server>): Promise<ServerPid<Server>>;
+export function move(singleton: ViaName): Promise<Pid>;
+export function move(singleton: ViaName): Promise<Pid> {
+  const ref = refOf('Paxtor.move', singleton);
   return inCallerOrHelper('unknown', (self) => moveSingleton(self, ref));
 }
 

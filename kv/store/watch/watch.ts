@@ -45,7 +45,7 @@ import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
  * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`.
  */
 export function watch<T = unknown>(
-  what: unknown,
+  target: unknown,
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>, undefined> {
   // This error is thrown immediately, because a caller that passes a callback never calls `next()`.
@@ -55,7 +55,7 @@ export function watch<T = unknown>(
       'not-applied',
       'watch does not take a callback; use for await (const event of kv.watch(key))',
     );
-  return new Watch<T>(what, options);
+  return new Watch<T>(target, options);
 }
 
 class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
@@ -67,8 +67,8 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   #queue: EventQueue<WatchEvent> | null = null;
   #process: Self | null = null;
 
-  constructor(what: unknown, options: WatchOptions) {
-    this.#selector = readSelector(what);
+  constructor(target: unknown, options: WatchOptions) {
+    this.#selector = readSelector(target);
     this.#options = options;
   }
 
@@ -138,15 +138,15 @@ function readPlan(selector: Checked<Selector>, options: WatchOptions): Checked<W
   return { ok: true, value: { bucket, selector: selector.value, eventsMax } };
 }
 
-function readSelector(what: unknown): Checked<Selector> {
-  if (hasOnlyField(what, 'prefix')) return createPrefix(what['prefix'], 'prefix');
-  const key = encodeKey(hasOnlyField(what, 'key') ? what['key'] : what);
+function readSelector(target: unknown): Checked<Selector> {
+  if (hasOnlyField(target, 'prefix')) return createPrefix(target['prefix'], 'prefix');
+  const key = encodeKey(hasOnlyField(target, 'key') ? target['key'] : target);
   return key.ok ? { ok: true, value: { kind: 'key', key: key.value } } : key;
 }
 
 /** Whether the value is a plain object whose only property is `field`. */
-function hasOnlyField(what: unknown, field: string): what is Readonly<Record<string, unknown>> {
-  if (typeof what !== 'object' || what === null || Object.getPrototypeOf(what) !== Object.prototype) return false;
-  const fields = Object.keys(what);
+function hasOnlyField(target: unknown, field: string): target is Readonly<Record<string, unknown>> {
+  if (typeof target !== 'object' || target === null || Object.getPrototypeOf(target) !== Object.prototype) return false;
+  const fields = Object.keys(target);
   return fields.length === 1 && fields[0] === field;
 }
