@@ -6,15 +6,14 @@ import {
   Comment,
   Converter,
   DeclarationReflection,
+  PageEvent,
   ReflectionKind,
   ReflectionType,
   TypeScript,
 } from 'typedoc';
 import { apiNavigationFile, pagesRoot, repositoryRoot, siteRoot } from './paths.mjs';
 
-/** With true, a public function, class or method without a docstring fails the build. */
-const REQUIRE_DOCSTRINGS = true;
-
+/** A public symbol of these kinds must have a docstring, or the build fails. */
 const CALLABLE_KINDS = ['Function', 'Class', 'Method'];
 const OTHER_KINDS = ['Variable', 'Interface', 'TypeAlias', 'Property', 'Accessor'];
 
@@ -60,6 +59,18 @@ function expandFunctionMembers(context, variable) {
   ]);
 }
 
+/** Names destructured parameters, and shows a docstring that several overloads share only once. */
+function tidySignatures({ signatures = [] }) {
+  const [first, ...others] = signatures;
+  const textOf = ({ comment }) => Comment.combineDisplayParts(comment?.summary);
+  for (const signature of others) {
+    if (textOf(signature) !== '' && textOf(signature) === textOf(first))
+      signature.comment = new Comment([{ kind: 'text', text: 'See the first signature.' }]);
+  }
+  for (const parameter of signatures.flatMap(({ parameters = [] }) => parameters))
+    if (parameter.name === '__namedParameters') parameter.name = parameter.flags.isRest ? 'args' : 'options';
+}
+
 async function convert(options) {
   const entries = findEntryPoints();
   const app = await Application.bootstrapWithPlugins({
@@ -86,7 +97,7 @@ async function convert(options) {
     indexFormat: 'list',
     parametersFormat: 'table',
     tableColumnSettings: { hideSources: true },
-    pageTitleTemplates: { member: '{name}' },
+    pageTitleTemplates: { member: ({ rawName }) => rawName.replace(/<.*/s, '') },
     ...options,
   });
   app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, reflection) => {
@@ -97,15 +108,20 @@ async function convert(options) {
   });
   const project = await app.convert();
   if (project === undefined) throw new Error('TypeDoc could not read the sources. See the messages above.');
+  for (const reflection of Object.values(project.reflections)) tidySignatures(reflection);
   return { app, project };
 }
 
 export async function generateApi() {
   const { app, project } = await convert({
-    validation: { notExported: false, notDocumented: REQUIRE_DOCSTRINGS },
+    validation: { notExported: false, notDocumented: true },
     requiredToBeDocumented: CALLABLE_KINDS,
   });
   app.validate(project);
+  // Docstrings refer to the guides by their paths in the repository.
+  app.renderer.on(PageEvent.END, (page) => {
+    page.contents = page.contents.replaceAll(/(?<=[ (])docs(\/[\w/-]+\.md)/g, '[$&]($1)');
+  });
   await app.generateOutputs(project);
   if (app.logger.hasErrors() || app.logger.hasWarnings())
     throw new Error('TypeDoc found problems in the docstrings. See the messages above.');

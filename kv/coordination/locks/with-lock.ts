@@ -54,6 +54,7 @@ export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
  * Leases and fencing tokens follow Burrows, "The Chubby lock service for loosely-coupled distributed systems".
  */
 export function withLock<T>(key: unknown, fn: LockedFunction<T, Hold>): Promise<T>;
+/** With `ifAvailable: true`, `withLock` does not wait, and `fn` gets null if the lock is not free. */
 export function withLock<T>(
   key: unknown,
   options: WithLockOptions & { readonly ifAvailable: true },
@@ -76,6 +77,7 @@ export async function withLock<T>(key: unknown, second: unknown, third?: unknown
  * lost, all are. Rejects as `withLock` does.
  */
 export function withLocks<T>(keys: readonly unknown[], fn: LockedFunction<T, readonly Hold[]>): Promise<T>;
+/** With `ifAvailable: true`, `withLocks` does not wait, and `fn` gets null unless all locks are free. */
 export function withLocks<T>(
   keys: readonly unknown[],
   options: WithLockOptions & { readonly ifAvailable: true },
