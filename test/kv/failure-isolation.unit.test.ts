@@ -54,7 +54,7 @@ for (const [what, first] of Object.entries(FIRST_RUNS))
         .node('n1')
         .run(() => void cron('job', 2000, (run) => (begun++ === 0 ? first(run) : next()), { overlap: 'replace' }));
       await cluster.advance(40_000);
-      assert.ok(done > 5, `${done} runs`);
+      assert.ok(done > 5, `the number of runs is below the minimum: ${done}`);
     }));
 
 const failInTask = (): Promise<never> => Task.await(Task.async(() => assert.fail('in a task')));

@@ -59,7 +59,10 @@ for (const [what, fill] of Object.entries(MASS_EXPIRIES)) {
       const left = async (): Promise<number> => (await PaxosKV.keys(options)).length;
       await until(async () => (await node.run(left)) === 0).finally(() => (stepMs = 0));
       await sampling;
-      assert.ok(most > 0 && most < KEYS.length / 2, `unexpected number of keys in one turn of the event loop: ${most}`);
+      assert.ok(
+        most > 0 && most < KEYS.length / 2,
+        `unexpected number of erasures in one turn of the event loop: ${most}`,
+      );
     }));
 }
 

@@ -43,7 +43,7 @@ test('the remaining members share the erasure of the keys of a crashed node and 
     });
     await cluster.advance(100);
     assert.deepEqual(await keysLeft(cluster), []);
-    assert.ok(most < 500, `${most} waited`);
+    assert.ok(most < 500, `too many waited at once: ${most}`);
     const erases = buckets.map(erasesOf);
     assert.ok(
       erases.every((count) => count > KEYS.length / 4 && count < KEYS.length * 0.8),

@@ -45,7 +45,7 @@ test('a node does not retain the replies of a worker thread', async (t) => {
   const before = retainedMemory().arrayBuffers;
   for (let i = 0; i < 20; i++) await node.processes();
   const bytes = retainedMemory().arrayBuffers - before;
-  assert.ok(bytes < 1e6, `${bytes} bytes`);
+  assert.ok(bytes < 1e6, `the size is above the limit: ${bytes} bytes`);
 });
 
 test('a stopped node can be garbage collected after a node with another name has started', async (t) => {
@@ -69,7 +69,7 @@ test('a node does not retain the values of stopped buckets, except for the most 
   const before = await keptAfter('first');
   for (let day = 0; day < 8; day++) await keptAfter(`day${day}`);
   const bytes = (await keptAfter('last')) - before;
-  assert.ok(bytes < 8e6, `${bytes} bytes`);
+  assert.ok(bytes < 8e6, `the size is above the limit: ${bytes} bytes`);
 });
 
 test('pausing a new schedule retains no memory for the other schedules', async (t) => {

@@ -85,7 +85,7 @@ test('under steady traffic, all work that was admitted before a shutdown acquire
     });
     await cluster.advance(200);
     await cluster.stop('n1');
-    assert.ok(begun > 10 && begun < 100, `${begun} began`);
+    assert.ok(begun > 10 && begun < 100, `expected 11 to 99 to begin, not ${begun}`);
     assert.equal(done, begun);
   }));
 

@@ -90,7 +90,10 @@ for (const N of [3, 5]) {
         assert.equal(resultOf(cluster.outcomeOf(loser)), 'y');
         assert.equal(cluster.messagesOf[N - 1], 4 * others);
         const costs = cluster.messagesOf[0] as number;
-        assert.ok(early ? costs >= 4 * others && costs <= 6 * others : costs === 4 * others, `${costs} messages`);
+        assert.ok(
+          early ? costs >= 4 * others && costs <= 6 * others : costs === 4 * others,
+          `the number of messages is outside the expected range: ${costs}`,
+        );
       }
     });
 

@@ -239,7 +239,7 @@ test('send returns false above the high-water mark, and drained resolves once th
   await world.env.advance(100);
   let sent = 0;
   while (sendText(a, b, 'z'.repeat(1_000))) sent++;
-  assert.ok(sent >= 95 && sent <= 100, `${sent}`);
+  assert.ok(sent >= 95 && sent <= 100, `the measured value is outside the expected range: ${sent}`);
   let drained = false;
   const waiting = a.dist.drained(b.name).then(() => (drained = true));
   await Promise.resolve();

@@ -149,7 +149,7 @@ test('a user who floods EPMD with names and idle connections cannot evict or loc
   for (let i = 0; i < 300; i++) idle(new Uint8Array([0]));
   await env.advance(100);
   const own = server.names.length;
-  assert.ok(own > 400 && own < 600, `${own} names`);
+  assert.ok(own > 400 && own < 600, `the number of names is outside the expected range: ${own}`);
   user = 1000;
   const late = askRegister({ transport, env, address }, 'late', 7, true);
   await env.advance(100);

@@ -23,7 +23,7 @@ for (const threads of [0, 2]) {
       const ticking = setInterval(() => (turns += 1), 1);
       assert.equal(await node.offload(placed, 'fibonacci', [27]), 196_418);
       clearInterval(ticking);
-      assert.ok(turns > 1, `${turns} turns`);
+      assert.ok(turns > 1, `the number of turns is below the minimum: ${turns}`);
     });
 
     test('arguments and results are passed as terms, like messages', () =>

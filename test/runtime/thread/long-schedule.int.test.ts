@@ -59,10 +59,16 @@ test('a blocked thread is reported with its process and duration, and reported a
     self.send(pid, 1600);
     const begun = await next((report) => report.thread === 2 && !report.ended);
     assert.ok(pid.equals(begun.pid), 'the report names the only process on the thread');
-    assert.ok(begun.durationMs >= 400 && begun.durationMs < 1500, `${begun.durationMs} ms`);
+    assert.ok(
+      begun.durationMs >= 400 && begun.durationMs < 1500,
+      `the duration is outside the expected range: ${begun.durationMs} ms`,
+    );
     await self.receive((message) => message === atom('unblocked'), TIMEOUT);
     const ended = await next((report) => report.thread === 2 && report.ended);
-    assert.ok(ended.durationMs > 900 && ended.durationMs < 3000, `${ended.durationMs} ms`);
+    assert.ok(
+      ended.durationMs > 900 && ended.durationMs < 3000,
+      `the duration is outside the expected range: ${ended.durationMs} ms`,
+    );
     assert.deepEqual(reports.filter((report) => report.thread === 2).length, 2);
     assert.deepEqual(published, reports);
     assert.equal(ended.node, 'nonode@nohost');
@@ -81,7 +87,7 @@ test('a long turn that ends before the watchdog notices it is reported afterward
     await self.receive((message) => message === atom('ready'), TIMEOUT);
     self.send(pid, 550);
     const { durationMs } = await next((report) => report.thread === 1 && report.ended);
-    assert.ok(durationMs >= 400 && durationMs < 2000, `${durationMs} ms`);
+    assert.ok(durationMs >= 400 && durationMs < 2000, `the duration is outside the expected range: ${durationMs} ms`);
   });
 });
 
@@ -123,7 +129,10 @@ test('the thread that started the node reports its own long turn afterward', asy
   while (Date.now() < until);
   const report = await next(({ thread }) => thread === 0);
   assert.equal(report.ended, true);
-  assert.ok(report.durationMs > 300 && report.durationMs < 1500, `${report.durationMs} ms`);
+  assert.ok(
+    report.durationMs > 300 && report.durationMs < 1500,
+    `the duration is outside the expected range: ${report.durationMs} ms`,
+  );
   assert.deepEqual(
     reports.filter(({ thread }) => thread === 1),
     [],

@@ -75,7 +75,7 @@ for (const [name, loop] of Object.entries(LOOPS))
     await new Promise(setImmediate);
     [steps, hadTurn] = [0, false];
     await node.run(loop);
-    assert.ok(steps > 0 && steps < STEPS_MAX, `${steps} steps`);
+    assert.ok(steps > 0 && steps < STEPS_MAX, `the number of steps is outside the expected range: ${steps}`);
   });
 
 test('a process that is killed while it yields does not resume', () =>

@@ -231,7 +231,7 @@ test('a listing does not contend with writes that are in flight', () =>
     const eachMs = (cluster.now.getTime() - sinceMs) / 200;
     stop.abort();
     await Promise.all(writers);
-    assert.ok(eachMs < 150, `${eachMs} ms`);
+    assert.ok(eachMs < 150, `the duration is above the limit: ${eachMs} ms`);
   }));
 
 test('a listing with too short a timeout rejects instead of returning no keys', () =>

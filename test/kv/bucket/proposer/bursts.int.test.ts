@@ -69,6 +69,6 @@ test('the first puts of a burst are sent while the rest are still being created 
       const writes = mock.callCount();
       mock.restore();
       await Promise.all(puts);
-      assert.ok(writes >= 4 && writes <= 20, `${writes} writes`);
+      assert.ok(writes >= 4 && writes <= 20, `the number of writes is outside the expected range: ${writes}`);
     });
   }));

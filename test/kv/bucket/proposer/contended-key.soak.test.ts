@@ -69,7 +69,7 @@ for (const [options, everyMs, least] of [
       const reads = stream(nodes, { everyMs, forMs: 10_000 }, () => kv.get('key'));
       const [failed, count] = await Promise.all([reads, writes(nodes.slice(0, 1), 10_000)]);
       assert.deepEqual(failed, []);
-      assert.ok(count >= least, `${count} writes`);
+      assert.ok(count >= least, `the number of writes is below the minimum: ${count}`);
     }));
 
 test('all puts in a stream of puts of one key succeed with the same value', () =>
@@ -88,7 +88,7 @@ test('all puts in a stream of puts of one key succeed with the same value', () =
 test('twenty nodes that write one key make progress because the backoff adapts to the round-trip time', () =>
   simulate({ ...HIGH_LATENCY, nodes: 20, clusterSize: 3 }, async ({ nodes }) => {
     const count = await writes(nodes, 15_000);
-    assert.ok(count >= 55, `${count} writes`);
+    assert.ok(count >= 55, `the number of writes is below the minimum: ${count}`);
   }));
 
 for (const [latencyMs, mostMs] of [
@@ -107,7 +107,7 @@ for (const [latencyMs, mostMs] of [
       };
       cluster.cut('n3');
       await Promise.all([2, 4 * latencyMs[0]].map((ms, i) => (cluster.nodes[i] as TestNode).run(() => write(ms))));
-      assert.ok(longestMs < mostMs, `${longestMs} ms`);
+      assert.ok(longestMs < mostMs, `the duration is above the limit: ${longestMs} ms`);
     }));
 
 for (const isWrittenAgain of [false, true])
@@ -214,7 +214,7 @@ test('a lock is granted while many requests are still being queued, and aborted 
       withLock('lock', { signal: leaving.signal }, () => void (grants += 1)).catch(codeOf);
     const crowds = cluster.nodes.map((node) => node.run(() => Promise.all(Array.from({ length: 150 }, want))));
     await cluster.advance(20_000);
-    assert.ok(grants >= 10, `${grants} grants`);
+    assert.ok(grants >= 10, `the number of grants is below the minimum: ${grants}`);
     leaving.abort();
     await Promise.all(crowds);
     await cluster.nodes[0].run(() => withLock('lock', { timeoutMs: 4000 }, () => undefined));
@@ -228,7 +228,7 @@ for (const options of [{ timeoutMs: 2000 }, { ifAvailable: true }])
       const failed = await stream(cluster.nodes, { everyMs: 50, forMs: 15_000 }, () =>
         withLock('lock', options, (lock) => void (grants += Number(lock !== null && Date.now() > fromMs))),
       );
-      assert.ok(grants >= 15, `${grants} grants`);
+      assert.ok(grants >= 15, `the number of grants is below the minimum: ${grants}`);
       assert.ok(failed.every((code) => code === 'timeout'));
     }));
 
@@ -367,6 +367,6 @@ test('an eager singleton is back within seconds of a crash, while all nodes call
       await GenServer.call(named(), 'add');
       backMs = Math.min(backMs, cluster.now.getTime() - crashedMs);
     });
-    assert.ok(backMs < 5000, `${backMs} ms`);
+    assert.ok(backMs < 5000, `the duration is above the limit: ${backMs} ms`);
   });
 });

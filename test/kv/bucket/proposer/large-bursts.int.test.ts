@@ -40,7 +40,10 @@ async function assertFew(t: TestContext, burst: () => Promise<unknown>[]): Promi
     const { mock } = t.mock.method(Batches.prototype, 'add');
     const done = cluster.node('n2').run(async () => void (await Promise.all(burst())));
     await cluster.advance(1.5 * LATENCY_MS);
-    assert.ok(mock.callCount() > 0 && mock.callCount() < KEYS.length / 3, `${mock.callCount()} requests`);
+    assert.ok(
+      mock.callCount() > 0 && mock.callCount() < KEYS.length / 3,
+      `the number of requests is outside the expected range: ${mock.callCount()}`,
+    );
     await done;
     assert.equal(await cluster.node('n2').run(() => kv.set('after', 1)), 1);
   });

@@ -35,7 +35,7 @@ for (const [how, optionsOf] of Object.entries({ timeoutMs: () => ({ timeoutMs: T
         assert.ok(isPatientServed);
         const later = (await Promise.all(puts)).slice(puts.length / 2, -puts.length / 4);
         const share = later.filter(({ ok }) => ok).length / later.length;
-        assert.ok(share > 0.35 && share < 0.65, `${share}`);
+        assert.ok(share > 0.35 && share < 0.65, `the measured value is outside the expected range: ${share}`);
         await sleep(TIMEOUT_MS);
       }),
     ));

@@ -38,7 +38,7 @@ test('each update in a burst runs its function at most twice, and a shared signa
   };
   const counts = await times(300, () => kv.update('key', counted, { ...LONG_TIMEOUT, signal }));
   assert.equal(new Set(counts).size, 300);
-  assert.ok(runs <= 600, `${runs} runs`);
+  assert.ok(runs <= 600, `the number of runs is above the limit: ${runs}`);
   assert.deepEqual([listeners, getEventListeners(signal, 'abort').length], [1, 0]);
   await times(300, () => Versions.append('log', 'line', LONG_TIMEOUT));
   assert.equal((await Versions.latest('log'))?.ver, 300);
@@ -86,5 +86,5 @@ test('a burst of appends on the thread of the bucket is not announced all at onc
       top = head?.open.at(-1) ?? head?.done ?? 0;
     }
     assert.equal(new Set((await burst).map(({ ver }) => ver)).size, 500);
-    assert.ok(most < 20, `too many operations ran at once: ${most}`);
+    assert.ok(most < 20, `too many versions were announced at once: ${most}`);
   }));

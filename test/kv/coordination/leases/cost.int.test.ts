@@ -29,20 +29,20 @@ test('a node with many locks makes one write per renewal, and one write frees th
     context.diagnostic(`${LOCKS} locks: ${cpuMs() - cpuBefore} ms of CPU, ${bytesPerLock} bytes each on three nodes`);
     const acquiring = taken();
     assert.equal(acquiring.otherWrites, LOCKS);
-    assert.ok(acquiring.reads < 2 * LOCKS, `${acquiring.reads} reads`);
+    assert.ok(acquiring.reads < 2 * LOCKS, `the number of reads is above the limit: ${acquiring.reads}`);
 
     await world.advance(4 * LEASE_MS_DEFAULT);
     const { reads, ...writes } = taken();
     assert.deepEqual(writes, { leaseWrites: 20, otherWrites: 0 });
     // Hints may be lost, so a fixed number of locks is polled.
-    assert.ok(reads <= 700, `${reads} reads`);
+    assert.ok(reads <= 700, `the number of reads is above the limit: ${reads}`);
     assert.ok(!world.logged.has('lease_lost'));
 
     world.crash(world.site(1), false);
     await world.advance(2 * LEASE_MS_DEFAULT);
     const dying = taken();
     assert.deepEqual([dying.leaseWrites, dying.otherWrites], [1, 0]);
-    assert.ok(dying.reads < 50, `${dying.reads} reads`);
+    assert.ok(dying.reads < 50, `the number of reads is above the limit: ${dying.reads}`);
     for (const key of [0, LOCKS / 2, LOCKS - 1])
       assert.ok(await world.on(2, () => withLock(key, { ifAvailable: true }, (hold) => hold !== null)));
   }));

@@ -91,5 +91,5 @@ test('the restart of a member does not slow down a queue of waiters', () =>
     const releasedMs = cluster.now.getTime();
     await n1.run(first.finish);
     const tookMs = Math.max(...(await all)) - releasedMs;
-    assert.ok(tookMs < 50 * 10, `${tookMs} ms`);
+    assert.ok(tookMs < 50 * 10, `the duration is above the limit: ${tookMs} ms`);
   }));

@@ -36,7 +36,7 @@ test('a lock keeps changing hands between two nodes whose link is cut', () =>
       while (Date.now() < untilMs) await withLock('key', () => (grants++, sleep(10)));
     };
     await Promise.all([n1.run(contend), n2.run(contend)]);
-    assert.ok(grants > 40, `${grants} grants`);
+    assert.ok(grants > 40, `the number of grants is below the minimum: ${grants}`);
   }));
 
 test('withLocks rejects at its timeout even if it cannot release the locks that it has', () =>

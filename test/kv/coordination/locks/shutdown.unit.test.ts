@@ -83,7 +83,7 @@ test('nodes that stop together do not wait long for a quorum, and their locks ar
     const startedMs = cluster.now.getTime();
     await Promise.all(cluster.nodes.map((node) => cluster.stop(node)));
     const tookMs = cluster.now.getTime() - startedMs;
-    assert.ok(tookMs < TIMES.stopMs + TIMES.renewMs + 500, `${tookMs} ms`);
+    assert.ok(tookMs < TIMES.stopMs + TIMES.renewMs + 500, `the duration is above the limit: ${tookMs} ms`);
     await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
     const second = await cluster.node('n2').run(() => Paxtor.lock('job', { timeoutMs: TIMES.leaseMs / 2 }));
     assert.ok(second.token > first.token);

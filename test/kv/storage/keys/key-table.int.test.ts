@@ -58,7 +58,7 @@ test('a listing returns each remaining key once, even if the table changes betwe
   const { next, entries } = await gatherKeysPage(table.from(0, Infinity), { ...realEnv, yieldTurn });
   const stayed = entries.map(([key]) => key).filter((key) => key.startsWith('stays'));
   assert.deepEqual([next, stayed.length, new Set(stayed).size], [SHARDS, 3000, 3000]);
-  assert.ok(turns >= 6, `${turns} turns`);
+  assert.ok(turns >= 6, `the number of turns is below the minimum: ${turns}`);
 });
 
 const unsettledOf = (entries: Entries): unknown[] => sorted({ [Symbol.iterator]: () => entries.unsettled() });
@@ -126,7 +126,7 @@ for (const [what, count, value, chosen] of [
       table.set(`k${i}`, { ...entryOf(new Random(i), 1), chosen, cell });
     }
     const used = retainedHeap() - before;
-    assert.ok(used < 8_000_000 && table.size === count, `${used} bytes`);
+    assert.ok(used < 8_000_000 && table.size === count, `the size is above the limit: ${used} bytes`);
   });
 }
 

@@ -181,5 +181,8 @@ it('a served acceptor does not buffer unlimited replies for a client that reads 
   const socket = connect(server.port, server.host).on('error', () => undefined);
   socket.end(Buffer.concat(Array.from({ length: 100 }, () => Uint8Array.of(0, 0, 0, ask.length, ...ask))));
   await new Promise((resolve) => socket.resume().on('close', resolve));
-  assert.ok(socket.bytesRead > 0 && socket.bytesRead < 50e6, `${socket.bytesRead} bytes`);
+  assert.ok(
+    socket.bytesRead > 0 && socket.bytesRead < 50e6,
+    `the size is outside the expected range: ${socket.bytesRead} bytes`,
+  );
 });

@@ -27,7 +27,7 @@ test('a large value is sent to a few watchers per event loop turn, and not to a 
   for (const feed of feeds) learned.add(feed);
   learn(learned, 1);
   await afterTurn(realEnv);
-  assert.ok(sent.length > 0 && sent.length <= 10, `${sent.length}`);
+  assert.ok(sent.length > 0 && sent.length <= 10, `the measured value is outside the expected range: ${sent.length}`);
   learned.delete(feeds[50] as Feed);
   await until(() => sent.includes(99));
   assert.equal(sent.length, 99);
@@ -52,7 +52,10 @@ test('a node that does not read blocks no other node, and gets a gap after its b
   assert.equal(remote.length, 2);
   drain();
   await until(() => remote.at(-1)?.kind === 'gap');
-  assert.ok(remote.length > 60 && remote.length < 80, `${remote.length}`);
+  assert.ok(
+    remote.length > 60 && remote.length < 80,
+    `the measured value is outside the expected range: ${remote.length}`,
+  );
   assert.deepEqual(remote.slice(0, -1), local.slice(0, remote.length - 1));
 });
 
@@ -89,7 +92,7 @@ test('many small values for many watchers are spread over several event loop tur
   for (let i = 0; i < 1000; i++) learned.add(new Feed(KEY, 1000, (list) => (sent += list.length)));
   for (let round = 1; round <= 100; round++) learn(learned, round, 'small');
   await afterTurn(realEnv);
-  assert.ok(sent < 50_000, `${sent}`);
+  assert.ok(sent < 50_000, `the measured value is above the limit: ${sent}`);
   await until(() => sent === 100_000);
 });
 
@@ -119,7 +122,10 @@ test('a learner retains only some of the large values of puts that were not chos
   await afterTurn(realEnv);
   retainedMemory(); // This forces a garbage collection.
   const kept = offers.filter((one) => one.deref() !== undefined).length;
-  assert.ok(learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40, `${kept}`);
+  assert.ok(
+    learned.isWatched && small.deref() !== undefined && kept > 0 && kept < 40,
+    `the measured value is outside the expected range: ${kept}`,
+  );
 });
 
 test('a lane that has sent few bytes is not throttled, however long the event loop turn takes', async () => {

@@ -43,7 +43,7 @@ test('an event for many watches is processed over several event loop turns', asy
   });
   await kv.set('k', 2);
   await until(() => taken >= 100);
-  assert.ok(most <= 60, `${most}`);
+  assert.ok(most <= 60, `the measured value is above the limit: ${most}`);
 });
 
 for (const what of [{ key: 'k' }, { prefix: 'k' }])
@@ -55,7 +55,7 @@ for (const what of [{ key: 'k' }, { prefix: 'k' }])
       await cluster.node('n2').run(() => void Array.from({ length: 100 }, () => follow(what, events)));
       await cluster.until(() => events.length === 100);
       assert.equal(new Set(events).size, 100);
-      assert.ok(mock.callCount() < 10, `${mock.callCount()}`);
+      assert.ok(mock.callCount() < 10, `the measured value is above the limit: ${mock.callCount()}`);
     }));
 
 test('a caller never shares a request that started before its call, or the failure or abort of another caller', async () => {
