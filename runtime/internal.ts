@@ -139,4 +139,4 @@ export { assertFreeDescriptors, asSystemLimit } from './node/file-descriptors.ts
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';
-export { addressInName, isOnOtherMachine, isTransientName, machineTag, nameOfAddress } from './dist/port-names.ts';
+export { addressInName, hasMachineTag, isOnOtherMachine, machineTag, nameOfAddress } from './dist/port-names.ts';

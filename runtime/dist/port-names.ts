@@ -69,3 +69,8 @@ export function withPortNames(directory: NodeDirectory): NodeDirectory {
       isOnOtherMachine(node.name) ? UNKNOWN_NODE : (addressInName(node.name) ?? directory.lookup(node)),
   };
 }
+
+/** Whether the name was generated for a node on loopback. Such a name has a random part, so no other node has it. */
+export function hasMachineTag(name: string): boolean {
+  return MACHINE_IN_NAME.test(name);
+}

@@ -1,6 +1,6 @@
 /** Finds the other instances by their leases, and links to those that can be reached. */
 import type { Self } from '../../../runtime/index.ts';
-import { innerOf, isOnOtherMachine, isTransientName, onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { innerOf, isOnOtherMachine, hasMachineTag, onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { nameInKey, type RegisterKey, type Registers } from '../../backends/registers.ts';
 import { isLeaseRecord, LEASE_PREFIX, type LeaseId } from '../../coordination/leases/lease.ts';
 import { asStoreError } from '../../errors.ts';
@@ -50,7 +50,7 @@ export class Instances {
    * 3. b finds no OS process with the id in that lease, and expires the lease while its holders still run.
    */
   isOnThisMachine(node: string): boolean {
-    return isTransientName(node) && [...this.#byLease.values()].some((one) => one.node === node && one.wasLinked);
+    return hasMachineTag(node) && [...this.#byLease.values()].some((one) => one.node === node && one.wasLinked);
   }
 
   onLeaseEnd(listener: (lease: LeaseId) => void): () => void {

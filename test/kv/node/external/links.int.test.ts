@@ -78,7 +78,7 @@ test(
   async (t) => {
     const server = await PostgresServer.start(t);
     const options = { postgres: server.socketUrl, namespace: 'named', leaseMs: 5000 };
-    const explicitName = async (): Promise<string> => `quorate-${await freePort()}@127.0.0.1`;
+    const explicitName = async (): Promise<string> => `quorate-${await freePort()}-web@127.0.0.1`;
     const [survivor] = (await startInstances(t, 1, { ...options, name: await explicitName() })) as [Instance];
     const name = await explicitName();
     const holder = await startHolder(t, 'lock', { ...options, name });
