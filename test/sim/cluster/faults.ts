@@ -211,10 +211,13 @@ export class Faults {
   /** Crashes the machine, and truncates one of its table files or flips a bit in it. */
   #damage(site: Site, { isNoticed, forMs, roll }: PlannedFault): void {
     if (!this.#mayLoseData(site)) return;
+    const wasStopped = site.life === null;
     this.#crash(site, isNoticed, forMs);
     const [hard, disk] = [this.#hardStates.of(site), site.directories.get(TABLES)];
     // The only member of a cluster refuses to start with damaged tables.
     if (disk === undefined || !hard?.syncedEpoch || hard.config?.members.length === 1) return;
+    // A stopped node may have an unsynced watermark. If a later power loss undid it, the damage could not be detected.
+    if (wasStopped) disk.powerLoss();
     const names = disk.names().filter((name) => name.startsWith(`${hard.generation}.`));
     // Damage after the watermark looks like a torn write, and the oldest segments may be obsolete.
     const segment = Math.max(0, ...names.map((name) => Number(/synced-(\d+)-[1-9]/.exec(name)?.[1] ?? 0)));
