@@ -64,7 +64,7 @@ export async function listenHttp(
   const refuse = (error: NodeJS.ErrnoException): never => {
     const help = error.code === 'EADDRINUSE' ? 'the port is already in use; choose another port' : error.message;
     const text = `${what}: cannot listen on ${host ?? ''}:${port}: ${help}`;
-    throw new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error });
+    throw new QuorateError(CODES[error.code ?? ''] ?? 'badarg', text, { cause: error, details: { host, port } });
   };
   // Without `exclusive`, the workers of node:cluster would share the port.
   await once(server.listen({ port, host, exclusive: true }), 'listening').catch(refuse);

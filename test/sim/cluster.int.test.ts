@@ -28,8 +28,8 @@ describe('a simulated cluster', () => {
   it('has different events for the same seed if the library calls Math.random', async () => {
     const replacement = {
       module: 'kv/bucket/acceptor/maintenance',
-      from: 'eraseDelayMs(config, place, key, this.#shared.env.random())',
-      to: 'eraseDelayMs(config, place, key, Math.random())',
+      from: 'eraseDelayMs(config, memberIndex, key, this.#shared.env.random())',
+      to: 'eraseDelayMs(config, memberIndex, key, Math.random())',
     };
     const lifetimes = CLUSTER_SCENARIOS.find(({ name }) => name === 'cluster/lifetimes') as Scenario;
     const system = loadSystem([replacement]);

@@ -250,7 +250,7 @@ test('a start fails with an error that names the health port if the port is in u
   withHealthServer(async (quorate) => {
     const { port } = quorate.node;
     const options = { name: 'n2@127.0.0.1', cookie: 'secret', health: { port, host: '127.0.0.1' } };
-    await assert.rejects(startQuorate(options), { code: 'port_in_use', message: new RegExp(`:${port} `) });
+    await assert.rejects(startQuorate(options), { code: 'port_in_use', details: options.health });
   }));
 
 test('the health server waits for a port that the previous OS process still holds', async () => {

@@ -231,7 +231,7 @@ test('the dashboard stops with its signal, with stop() and with its node, and re
     const { port } = new URL(first.url);
     await assert.rejects(quorate.observe({ port: Number(port) }), {
       code: 'port_in_use',
-      message: new RegExp(`:${port} `),
+      details: { host: '127.0.0.1', port: Number(port) },
     });
     await assert.rejects(quorate.observe({ token: 'short' }), { code: 'badarg', message: /token must/ });
     await assert.rejects(quorate.observe({ prot: 1 } as DashboardOptions), { code: 'badarg', message: /prot/ });

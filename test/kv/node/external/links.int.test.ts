@@ -56,7 +56,7 @@ test('without listen, calls to an actor or a singleton on another machine say wh
   t.after(() => network.close());
   const callFrom = async (host: number): Promise<CallReport[]> => {
     const { execPath = '', execArgv = [] } = network.placeOf(host);
-    const args = [...execArgv, testProgram('kv/external/caller-program.js')];
+    const args = [...execArgv, testProgram('kv/node/external/caller-program.js')];
     const program = startProgram(t, execPath, args, { QUORATE_POSTGRES: server.socketUrl });
     const [, json = ''] = await program.printed(/^calls (.*)\n/m);
     return JSON.parse(json) as CallReport[];

@@ -22,7 +22,7 @@ test('observe shows the running nodes but not itself, exits with 0 on SIGINT, an
   );
   assert.deepEqual(await read<KeysResponse>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });
   const second = await machine.run(['observe', '--serve', String(port)]);
-  assert.deepEqual([second.status, second.stderr.includes(`:${port} `)], [EXIT_CODES.portInUse.code, true]);
+  assert.deepEqual([second.status, second.stderr.includes(`:${port}`)], [EXIT_CODES.portInUse.code, true]);
   observing.child.kill('SIGINT');
   assert.equal((await observing.ended).status, 0);
 });
