@@ -44,8 +44,10 @@ class TestWorld extends SimulatedWorld {
     for (let place = 0; place < nodes; place++) this.addSite({ skewMs: 0, rate: 1, lateMs: 0 });
   }
 
-  protected override optionsOf(): QuorateOptions {
-    return this.#own;
+  protected override optionsOf(site: Site): QuorateOptions {
+    if (site.place < (this.#own.clusterSize ?? this.sites.length)) return this.#own;
+    // A node that only joins dials every other node, because all initial members may have been replaced.
+    return { ...this.#own, peers: this.sites.filter((other) => other !== site).map(({ name }) => name) };
   }
 
   override note(place: number, what: string, detail = ''): void {
