@@ -106,6 +106,8 @@ export class LockWorkload implements CallerContext {
   async finish(until: Await): Promise<void> {
     const { sites, random, system } = this.world;
     const ticks = this.#roleCallers.counts.ticks;
+    // `withLock` waits up to one lease for a function that has lost its lock, with a timer that outlives the node.
+    const quietMs = this.world.nowMs + Math.max(...this.locks.leasesMs);
     await this.#checkQueuesEmpty(until);
     const kinds: RequestKind[] = ['withLock', ...(this.locks.hasRoles ? ROLE_KINDS : [])];
     for (let key = 0, id = 1000; key < this.locks.keys; key++)
@@ -124,6 +126,7 @@ export class LockWorkload implements CallerContext {
         [leaks, checkedMs] = [sites.flatMap((site) => this.#describeLeaks(site)), this.world.nowMs];
       return leaks;
     }, SWEPT_MS);
+    await until(() => (this.world.nowMs > quietMs ? [] : ['the longest lease has not passed']));
   }
 
   /** Waits until all queues are empty. No request remains, so any entry of a live lease is stranded. */
