@@ -10,7 +10,7 @@ import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
 import { startHolder } from '../../kit/holder.ts';
-import type { CallReport } from './caller-program.ts';
+import type { CallReport } from '../../kit/caller-program.ts';
 import { startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres() || skipWithoutNamespaces();
@@ -56,7 +56,7 @@ test('without listen, calls to an actor or a singleton on another machine say wh
   t.after(() => network.close());
   const callFrom = async (host: number): Promise<CallReport[]> => {
     const { execPath = '', execArgv = [] } = network.placeOf(host);
-    const args = [...execArgv, testProgram('kv/node/external/caller-program.js')];
+    const args = [...execArgv, testProgram('kv/kit/caller-program.js')];
     const program = startProgram(t, execPath, args, { QUORATE_POSTGRES: server.socketUrl });
     const [, json = ''] = await program.printed(/^calls (.*)\n/m);
     return JSON.parse(json) as CallReport[];

@@ -1,6 +1,6 @@
 /** Calls an actor and a singleton once, prints how the calls ended, and keeps running. */
-import { Actor, actors, Paxtor, startQuorate, type StoreError } from '../../../../kv/index.ts';
-import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../../supervisors/index.ts';
+import { Actor, actors, Paxtor, startQuorate, type StoreError } from '../../../kv/index.ts';
+import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../supervisors/index.ts';
 
 export interface CallReport {
   readonly error: object | null;
