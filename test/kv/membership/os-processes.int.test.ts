@@ -152,7 +152,7 @@ test('a key that is bound to a process is erased on every node after the process
 
 test('a key that is bound to a process on a paused node is erased within seconds', async (t) => {
   const [a, , c] = await startReady(await createCluster(t), 1, 2, 3);
-  await c.ask('bind', 'bound', 1);
+  assert.deepEqual(await c.ask('bind', 'bound', 1), { ok: true, value: 1 });
   const pausedAt = performance.now();
   c.signal('SIGSTOP');
   await untilGone(a, 'bound');
