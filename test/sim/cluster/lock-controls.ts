@@ -109,7 +109,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   control(
     'batch-unresolved',
     'a batch whose reply was lost is resolved before its writes are answered',
-    'locks/postgres-roles',
+    'locks/postgres',
     ['backends/postgres/session', 'const version = versions[i] ?? 0;', 'const version = versions[i] ?? counter;'],
   ),
   control('restarts-at-once', 'members that have lost all leases wait until the holders have stopped', 'memory-reset', [

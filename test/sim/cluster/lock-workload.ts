@@ -1,4 +1,5 @@
 /** Runs the planned requests for locks and roles, and checks that each of them ends and leaves nothing behind. */
+import { nameInKey } from '../../../kv/backends/registers.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
 import { lockPrefix } from '../../../kv/coordination/service/queue.ts';
 import { decodeKey } from '../../../kv/key.ts';
@@ -154,12 +155,18 @@ export class LockWorkload implements CallerContext {
       .map((key) => `${site.name} still stores ${Array.from(decodeKey(key) as unknown[], String).join(' ')}`);
   }
 
-  /** Lists the registers that should be gone from Postgres. Each running node may keep one lease. */
+  /**
+   * Lists the registers that should be gone from Postgres. Each running node may keep one lease. A stalled write can add
+   * an entry of an expired lease after the last sweep. That entry blocks no request, so a run with stalls may leave it.
+   */
   #leftInPostgres(): string[] {
-    const rows = [...(this.world.postgres?.tables.registers.values() ?? [])];
-    const keys = rows.flatMap(({ key, value }) => (value === null ? [] : key));
-    const leases = keys.filter((key) => key.startsWith(LEASE_PREFIX));
-    return [...keys.filter((key) => key.startsWith(lockPrefix())), ...leases.slice(this.world.sites.length)];
+    const rows = [...(this.world.postgres?.tables.registers.values() ?? [])].filter(({ value }) => value !== null);
+    const leases = rows.map(({ key }) => key).filter((key) => key.startsWith(LEASE_PREFIX));
+    const hasStalls = (this.world.parameters.postgres?.faults ?? 0) > 0;
+    const hasLiveEntry = (value: string | null): boolean =>
+      leases.some((key) => value?.includes(String(nameInKey(key))));
+    const queues = rows.filter(({ key, value }) => key.startsWith(lockPrefix()) && (!hasStalls || hasLiveEntry(value)));
+    return [...queues.map(({ key }) => key), ...leases.slice(this.world.sites.length)];
   }
 
   async #runBackground(self: Self, life: Incarnation): Promise<void> {

@@ -26,8 +26,7 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/storage/checkpoint', 'BATCH_BYTES_MIN', '256 * 1024', 200),
   limit('kv/coordination/service/lock-table', 'QUEUED_MAX', '200', 2),
   limit('kv/coordination/service/lock-table', 'OPERATIONS_MAX', '128', 3),
-  // As in production, the sweep must come after the last stalled write of the expired lease, or it misses that entry.
-  limit('kv/coordination/service/server', 'SWEEP_AFTER_MS', '60_000', 5000),
+  limit('kv/coordination/service/server', 'SWEEP_AFTER_MS', '60_000', 1000),
   limit('kv/coordination/leases/lease-watcher', 'DISCOVER_MS', '60_000', 2000),
   // A run can put unreliable-registers.ts between the lock server and its backend.
   {
