@@ -156,8 +156,8 @@ export class LockWorkload implements CallerContext {
   }
 
   /**
-   * Lists the registers that should be gone from Postgres. Each running node may keep one lease. A stalled write can add
-   * an entry of an expired lease after the last sweep. That entry blocks no request, so a run with stalls may leave it.
+   * Lists the registers that should be gone from Postgres. Each running node may keep one lease. A stalled write can
+   * add an entry of an expired lease after the last sweep. It blocks no request, so a run with stalls may leave it.
    */
   #leftInPostgres(): string[] {
     const rows = [...(this.world.postgres?.tables.registers.values() ?? [])].filter(({ value }) => value !== null);
