@@ -7,7 +7,7 @@ import { GenServer, Next, Registry, Supervisor } from '../../../../supervisors/i
 import type { CallResult, ChildSpec, InitResult } from '../../../../supervisors/index.ts';
 import { eventually, settled } from '../../kit/in-process-cluster.ts';
 import { ThreeNodes } from '../../kit/three-nodes.ts';
-import { lockSingleton } from './kit.ts';
+import { countRunners, lockSingleton } from './kit.ts';
 
 const cluster = new ThreeNodes({ leaseMs: 2000 });
 const { on } = cluster;
@@ -87,6 +87,8 @@ async function stopTrees(trees: readonly Pid[]): Promise<void> {
 test('a standby takes over when the singleton is killed or its supervisor stops', async () => {
   const trees = await treesOf(Paxtor.childSpec('kept', Stubborn.childSpec('kept')));
   await eventually(() => newest('kept')?.isOver === false);
+  // A standby joins the queue after its supervisor has started. Until then, the restarted node could be first again.
+  await eventually(async () => (await on(1, (self) => countRunners(self, 'kept'))) === 3);
   const first = newest('kept') as Run;
   await on(1, async (self) => self.exit(first.pid, Exit.kill));
   await eventually(() => runs.get('kept')?.length === 2);

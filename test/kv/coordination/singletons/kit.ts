@@ -1,5 +1,7 @@
 /** Fixtures and helpers for the tests of singletons. */
 import { acquire } from '../../../../kv/coordination/locks/acquire.ts';
+import { liveEntries } from '../../../../kv/coordination/service/client.ts';
+import { singletonKey } from '../../../../kv/coordination/singletons/messages.ts';
 import type { Hold } from '../../../../kv/index.ts';
 import type { TestCluster, TestNode } from '../../../../kv/tools/testing/index.ts';
 import type { Pid, Self } from '../../../../runtime/index.ts';
@@ -44,4 +46,9 @@ export function recordLog(cluster: TestCluster): LogRecorder {
 export function lockSingleton(self: Self, name: unknown, mode: 'wait' | 'steal'): Promise<Hold> {
   const acquisition = { operation: 'test', kind: 'singleton', name, mode, onLost: () => undefined } as const;
   return acquire(innerOf(self).scheduler, acquisition) as Promise<Hold>;
+}
+
+/** Counts the nodes that run a singleton or wait for its lock. */
+export async function countRunners(self: Self, name: unknown): Promise<number> {
+  return (await liveEntries(innerOf(self).scheduler, singletonKey('test', name))).length;
 }
