@@ -47,6 +47,8 @@ export function sleepOn(life: Incarnation, ms: number): Promise<void> {
 
 export class LockCallers {
   readonly writes: FencedWrites;
+  /** The ids of the requests whose function is running. A function keeps running after it has lost its lock. */
+  readonly working: Set<number> = new Set();
   readonly #context: CallerContext;
   /** The grants so far, for the FIFO check. They are recorded only in runs without faults and steals. */
   readonly #grants: { readonly call: Call; readonly token: number }[] = [];
@@ -92,7 +94,9 @@ export class LockCallers {
       if (holds === null) return;
       for (const [i, steal] of steals.entries()) steal.token = (holds[i] as Hold).token;
       for (const hold of holds) this.#onHeld(call, hold, { isActive: () => isHolding(hold), isPromiseVoid });
+      this.working.add(request.id);
       await sleepOn(life, request.holdMs);
+      this.working.delete(request.id);
       if (holds.some(({ state, signal }) => state === 'lost' && !signal.aborted))
         world.fail(new Violation(`${call.name} has lost a lock, but its signal has not aborted`));
     };

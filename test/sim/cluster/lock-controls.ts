@@ -101,6 +101,13 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'queue.push(entry);',
     'queue.splice(queue.filter(({ token }) => token !== null).length, 0, entry);',
   ]),
+  control(
+    'waiters-sleep',
+    'a waiter learns of its grant promptly, from a hint or an early poll',
+    'locks/calm',
+    ['coordination/service/lock-table', 'queue === undefined || hint.version <= queue.version', 'true'],
+    ['coordination/service/lock-table', 'Math.min(queue.backoffMs, slowestMs)', 'slowestMs'],
+  ),
   control('guards-forgotten', 'a key refuses a write with a lower token than it remembers', 'locks/calm', [
     'paxos/fencing',
     '(known.lock !== fencing.lock || fencing.token < known.token)',

@@ -186,7 +186,8 @@ export class LockWorkload implements CallerContext {
   #checkProgress(): void {
     const { nowMs } = this.world;
     const isHeld = Array.from({ length: this.locks.keys }).some((_, key) => this.checks.isHeld(`lock ${key}`));
-    if (isHeld || this.#open.size === 0 || this.locks.hasRoles) this.#progressMs = nowMs;
+    const hasWaiters = [...this.#open.keys()].some((id) => !this.#lockCallers.working.has(id));
+    if (isHeld || !hasWaiters || this.locks.hasRoles) this.#progressMs = nowMs;
     else if (nowMs > this.#progressMs + promptMs(this.world))
       throw new Violation(`all locks are free, but these requests wait: ${this.describeOpen()}`);
   }
