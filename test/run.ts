@@ -4,10 +4,9 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative, sep } from 'node:path';
 import { forTests } from './tooling/environment.ts';
-import { sourceOf, type Report } from './tooling/reporter.ts';
+import type { Durations } from './tooling/reporter.ts';
 import { JOINED, repositoryRoot } from './tooling/repository.ts';
-import { filesToRetry } from './tooling/retries.ts';
-import { selectFiles, tierOf, TIERS, type TestFile, type Tier } from './tooling/tiers.ts';
+import { runsAlone, selectFiles, tierOf, TIERS, type TestFile, type Tier } from './tooling/tiers.ts';
 
 const HELP = `Usage: npm test -- [WORD...] [options]
 
@@ -95,7 +94,14 @@ function compiledPath(file: string, bundled?: string): string {
   return relative(repositoryRoot, join(tests, file.replace(/\.ts$/, '.js')));
 }
 
-function runFiles(paths: readonly string[], options: readonly string[]): Report & { readonly status: number } {
+interface Outcome {
+  readonly status: number;
+  readonly durations: Durations;
+}
+
+function runFiles(paths: readonly string[], concurrency: number, options: readonly string[]): Outcome {
+  // Without paths, Node would search for test files.
+  if (paths.length === 0) return { status: 0, durations: {} };
   const directory = temporaryDirectory(join(tmpdir(), 'quorate-tests-'));
   const reportFile = join(directory, 'report.json');
   const args = [
@@ -104,7 +110,7 @@ function runFiles(paths: readonly string[], options: readonly string[]): Report 
     '--test-reporter-destination=stdout',
     `--test-reporter=${new URL('tooling/reporter.js', import.meta.url).href}`,
     `--test-reporter-destination=${reportFile}`,
-    `--test-concurrency=${CONCURRENCY}`,
+    `--test-concurrency=${concurrency}`,
     `--test-timeout=${FILE_TIMEOUT_MS}`,
     ...options,
     ...paths,
@@ -115,12 +121,11 @@ function runFiles(paths: readonly string[], options: readonly string[]): Report 
   if (signal !== null) console.error(`The test runner was terminated by ${signal}.`);
   // The report is missing or empty if the runner refused an option or was terminated.
   const text = existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '';
-  const report: Report = text === '' ? { failures: [], seconds: {} } : (JSON.parse(text) as Report);
-  return { ...report, status: status ?? 1 };
+  return { status: status ?? 1, durations: text === '' ? {} : (JSON.parse(text) as Durations) };
 }
 
-function printTimes({ seconds }: Report): void {
-  for (const [file, duration] of Object.entries(seconds).sort(([, a], [, b]) => b - a)) {
+function printTimes(durations: Durations): void {
+  for (const [file, duration] of Object.entries(durations).sort(([, a], [, b]) => b - a)) {
     console.log(`${duration.toFixed(1).padStart(7)} s  ${file}`);
   }
 }
@@ -135,17 +140,13 @@ async function main({ words, nodeOptions, tier, printsTimes }: Arguments): Promi
   const isBundled = files.length >= BUNDLE_FROM_FILES && process.env['NODE_V8_COVERAGE'] === undefined;
   if (isBundled && files.some((file) => tierOf(file) !== 'unit')) stagePackage();
   const bundled = isBundled ? await bundleLibrary() : undefined;
-  const paths = files.map((file) => compiledPath(file, bundled));
-  const result = runFiles(paths, isBundled ? nodeOptions : ['--enable-source-maps', ...nodeOptions]);
-  if (printsTimes) printTimes(result);
-
-  const retried = filesToRetry(result.failures);
-  if (retried.length === 0) return result.status;
-  for (const { file, test } of result.failures) console.error(`RETRY after a timeout: ${file}: ${test}`);
-  // A shard of the retried files could be empty, and would pass.
-  const options = nodeOptions.filter((option) => !option.startsWith('--test-shard'));
-  const retriedPaths = paths.filter((path) => retried.includes(sourceOf(path)));
-  return runFiles(retriedPaths, [...options, '--test-concurrency=1']).status;
+  const options = isBundled ? nodeOptions : ['--enable-source-maps', ...nodeOptions];
+  const pathOf = (file: string): string => compiledPath(file, bundled);
+  const together = runFiles(files.filter((file) => !runsAlone(file)).map(pathOf), CONCURRENCY, options);
+  const alone = runFiles(files.filter(runsAlone).map(pathOf), 1, options);
+  if (printsTimes) printTimes({ ...together.durations, ...alone.durations });
+  if (together.status !== 0) console.error('Tests failed. See the summaries above.');
+  return together.status || alone.status;
 }
 
 // Node's runner receives the signal too. Exiting normally removes the temporary directories.

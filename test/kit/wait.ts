@@ -1,12 +1,8 @@
 /** Helpers that wait in real time, with a deadline. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** The code of the error that a test gets when it has waited too long. See tooling/retries.ts. */
-export const DEADLINE_EXCEEDED = 'test_deadline_exceeded';
-
 export function deadlineExceeded(deadlineMs: number, whatFor: string): Error {
-  const error = new Error(`Timed out after ${deadlineMs} ms waiting for ${whatFor}`);
-  return Object.assign(error, { code: DEADLINE_EXCEEDED });
+  return new Error(`Timed out after ${deadlineMs} ms waiting for ${whatFor}`);
 }
 
 /** Polls until the condition holds. At the deadline it rejects with `whatFor`, which may describe the current state. */

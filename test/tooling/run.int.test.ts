@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../kit/ports.ts';
-import type { Report } from './reporter.ts';
 import { repositoryRoot } from './repository.ts';
 
 /** Runs Node.js outside the context of the test runner. */
@@ -47,33 +46,12 @@ test('a cleanup hook that throws does not leak an OS process or hang the test fi
   assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' });
 });
 
-test('the reporter distinguishes timeouts from failed assertions, and measures each file', (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-reporter-'));
-  t.after(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, 'fails.test.js');
-  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }');
-  writeFileSync(
-    file,
-    `import assert from 'node:assert';
-     import { describe, test } from 'node:test';
-     import { setTimeout as delay } from 'node:timers/promises';
-     import { until } from '${join(repositoryRoot, 'dist', 'test', 'kit', 'wait.js')}';
-     describe('suite', () => test('deadline', () => until(() => false, 'nothing', 1)));
-     test('test timeout', { timeout: 1 }, (t) => delay(60_000, null, { signal: t.signal }));
-     test('assertion', () => assert.fail('Timed out'));
-     test('passes', () => {});`,
-  );
-  const { stdout } = runNode('--test', '--test-reporter=./dist/test/tooling/reporter.js', file);
-  const { failures, seconds } = JSON.parse(stdout) as Report;
-  assert.deepEqual(Object.fromEntries(failures.map(({ test: name, isTimeout }) => [name, isTimeout])), {
-    deadline: true,
-    'test timeout': true,
-    assertion: false,
-  });
-  assert.deepEqual(
-    Object.values(seconds).map((duration) => duration > 0),
-    [true],
-  );
+test('--times lists a file that runs alone and a file that does not', () => {
+  const args = ['tooling/size', 'leases/stalls', '--times', '--test-name-pattern=one sitting'];
+  const { status, stdout } = runNode('dist/test/run.js', ...args);
+  assert.match(stdout, /\d s {2}tooling\/size\.unit\.test\.ts$/m);
+  assert.match(stdout, /\d s {2}kv\/coordination\/leases\/stalls\.int\.test\.ts$/m);
+  assert.equal(status, 0, stdout);
 });
 
 test('an unknown option, an unknown tier and a word that matches no file are refused', () => {

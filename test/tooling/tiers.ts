@@ -33,3 +33,24 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
     .filter((path) => words.length === 0 || words.some((word) => path.includes(word)))
     .sort();
 }
+
+/**
+ * The path prefixes of the files that run one at a time, after all others. Each of them keeps two cores busy with
+ * several OS processes, and asserts that leases and calls do not time out. Beside other files, its nodes would wait for
+ * the CPU for longer than a lease.
+ */
+export const RUN_ALONE: readonly string[] = [
+  'deployments/',
+  'faults/faults.soak',
+  'kv/coordination/cron/outages.int',
+  'kv/coordination/leases/stalls.int',
+  'kv/coordination/locks/os-processes.int',
+  'kv/coordination/singletons/os-processes.int',
+  'kv/membership/os-processes.int',
+  'kv/node/dashboard/browser.int',
+  'kv/tools/cli/tour.int',
+];
+
+export function runsAlone(path: string): boolean {
+  return tierOf(path) !== 'unit' && RUN_ALONE.some((prefix) => path.startsWith(prefix));
+}

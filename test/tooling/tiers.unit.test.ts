@@ -1,11 +1,10 @@
-/** The selection of test files by tier, and the rule for retries. */
+/** The selection of test files by tier, and the files that run alone. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync } from 'node:fs';
+import { join, sep } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from './repository.ts';
-import { filesToRetry, RETRIED_ON_TIMEOUT, type Failure } from './retries.ts';
-import { selectFiles, type TestFile } from './tiers.ts';
+import { RUN_ALONE, runsAlone, selectFiles, type TestFile } from './tiers.ts';
 
 const FILES: readonly TestFile[] = [
   { path: 'kv/a.unit.test.ts', scalesUp: false },
@@ -32,21 +31,14 @@ test('a file without a tier is refused, even if the run would not select it', ()
   assert.throws(() => selectFiles(files, undefined, ['runtime/']), /kv\/new\.test\.ts/);
 });
 
-const timeout = (file: string): Failure => ({ file, test: 'starts', isTimeout: true });
-const assertion = (file: string): Failure => ({ file, test: 'has one lock holder', isTimeout: false });
-
-test('a listed file is retried if all of its failures are timeouts', () => {
-  assert.deepEqual(filesToRetry([timeout('listed'), timeout('listed')], ['listed']), ['listed']);
+test('a listed file runs alone, unless it is a unit test', () => {
+  const paths = ['deployments/a.int.test.ts', 'deployments/b.unit.test.ts', 'kv/c.int.test.ts'];
+  assert.deepEqual(paths.filter(runsAlone), ['deployments/a.int.test.ts']);
 });
 
-test('a failed assertion, or a timeout in a file that is not listed, prevents every retry', () => {
-  assert.deepEqual(filesToRetry([timeout('listed'), assertion('listed')], ['listed']), []);
-  assert.deepEqual(filesToRetry([timeout('listed'), timeout('other')], ['listed']), []);
-});
-
-test('every file that may be retried exists', () => {
-  assert.deepEqual(
-    RETRIED_ON_TIMEOUT.filter((file) => !existsSync(join(repositoryRoot, 'test', file))),
-    [],
-  );
+test('every prefix of the files that run alone matches a file', () => {
+  const paths = readdirSync(join(repositoryRoot, 'test'), { recursive: true, encoding: 'utf8' });
+  const matchesNothing = (prefix: string): boolean =>
+    !paths.some((path) => path.startsWith(prefix.replaceAll('/', sep)));
+  assert.deepEqual(RUN_ALONE.filter(matchesNothing), []);
 });
