@@ -182,8 +182,8 @@ for (const version of readdirSync(FIXTURES)) {
     assert.deepEqual(decodeEntry(readFileSync(join(directory, 'redis-entry'), 'latin1'), ''), REDIS_STATE);
   });
 
-  test(`negative control: a data directory of ${version} with a truncated log fails the check`, async (t) => {
-    const copy = temporaryDirectory(t);
+  test(`negative control: a data directory of ${version} with a truncated log fails the check`, async () => {
+    const copy = temporaryDirectory();
     cpSync(join(directory, 'data'), copy, { recursive: true });
     for (const name of readdirSync(join(copy, 'buckets')))
       if (name.includes('wal')) writeFileSync(join(copy, 'buckets', name), '');

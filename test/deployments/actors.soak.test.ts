@@ -94,8 +94,8 @@ async function untilAnswered(journal: Journal, instances: readonly Program[]): P
 }
 
 test('a counter actor is exact under faults in local mode', (t) => {
-  const journal = new Journal(t);
-  const environment = { ...journal.environment, QUORATE_LOCAL: 'true', QUORATE_DATA_DIR: temporaryDirectory(t) };
+  const journal = new Journal();
+  const environment = { ...journal.environment, QUORATE_LOCAL: 'true', QUORATE_DATA_DIR: temporaryDirectory() };
   return runFaults(t, { journal, start: () => startProgram(t, process.execPath, [PROGRAM], environment) });
 });
 
@@ -114,7 +114,7 @@ test('a counter actor is exact under faults in Paxos mode', { skip: skipWithoutF
 });
 
 test('a counter actor is exact under faults in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {
-  const [server, journal] = [await PostgresServer.start(t), new Journal(t)];
+  const [server, journal] = [await PostgresServer.start(t), new Journal()];
   const links = await Promise.all(HOSTS.map(() => Link.open(Math.random)));
   const linkOf = (host: number): Link => links[host - 1] as Link;
   t.after(() => Promise.all(links.map((link) => link.close())));

@@ -40,7 +40,7 @@ export async function openFleet(
     await Promise.all(hosts.map((host) => stop(host, 'SIGKILL')));
     await network.close();
   });
-  const [journal, directory] = [new Journal(t), temporaryDirectory(t)];
+  const [journal, directory] = [new Journal(), temporaryDirectory()];
   const hostsFile = join(directory, 'hosts');
   writeFileSync(hostsFile, '');
   return {

@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { testProgram } from '../kit/package.ts';
-import type { Owner } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 
 export const PROGRAM: string = testProgram('deployments/program.js');
@@ -21,8 +20,8 @@ export class Journal {
   /** The environment variables that the instances need. */
   readonly environment: { readonly TESTS_JOURNAL: string };
 
-  constructor(test: Owner) {
-    this.environment = { TESTS_JOURNAL: join(temporaryDirectory(test), 'journal') };
+  constructor() {
+    this.environment = { TESTS_JOURNAL: join(temporaryDirectory(), 'journal') };
     writeFileSync(this.environment.TESTS_JOURNAL, '');
   }
 

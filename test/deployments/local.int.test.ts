@@ -11,7 +11,7 @@ import { startHolder } from '../kv/kit/holder.ts';
 const LEASE_MS = 20_000;
 
 test('after kill -9 of the voter, another process serves promptly and a survivor keeps its lock', async (t) => {
-  const options = { local: true, dataDir: temporaryDirectory(t), leaseMs: LEASE_MS };
+  const options = { local: true, dataDir: temporaryDirectory(), leaseMs: LEASE_MS };
   const voter = await startHolder(t, 'freed', options);
   const holder = await startHolder(t, 'kept', options);
   const quorate = await startQuorate({ ...options, threads: 0, logger: false });
@@ -51,7 +51,7 @@ const application = (version: string): string => `
 `;
 
 test('writes to the default directory do not restart an application under node --watch', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const script = join(directory, 'app.mjs');
   writeFileSync(join(directory, 'package.json'), '{}');
   writeFileSync(script, application('first'));

@@ -18,8 +18,8 @@ test('local mode under node:cluster survives 20 kills, including kills of the vo
     primary.kill();
     await primary.ended();
   });
-  const journal = new Journal(t);
-  const dataDir = temporaryDirectory(t);
+  const journal = new Journal();
+  const dataDir = temporaryDirectory();
   const environment = { ...journal.environment, QUORATE_LOCAL: 'true', QUORATE_DATA_DIR: dataDir };
   const primary = startProgram(t, process.execPath, [testProgram('deployments/cluster-primary.js')], environment);
   const killed = new Set<number>();

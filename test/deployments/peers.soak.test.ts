@@ -46,8 +46,8 @@ test('instances that start at once on one machine take different entries', async
   const settings = {
     QUORATE_PEERS: ports.map((port) => `127.0.0.1:${port}`).join(),
     QUORATE_COOKIE: 'secret',
-    XDG_STATE_HOME: temporaryDirectory(t),
-    ...new Journal(t).environment,
+    XDG_STATE_HOME: temporaryDirectory(),
+    ...new Journal().environment,
   };
   const instances = ports.map(() => startProgram(t, process.execPath, [PROGRAM], settings));
   const started = await Promise.all(instances.map((instance) => instance.printed(/node_started: quorate-(\d+)@/)));

@@ -15,10 +15,9 @@ import { Journal, PROGRAM } from './journal.ts';
 const PM2 = join(repositoryRoot, 'node_modules', 'pm2', 'bin', 'pm2');
 
 test('local mode under PM2 keeps working when it scales from one to four instances, reloads and scales back', async (t) => {
-  // Hooks run in the order of their registration, and PM2 needs its directory to stop.
   t.after(() => pm2('kill'));
-  const journal = new Journal(t);
-  const [home, application] = [temporaryDirectory(t), temporaryDirectory(t)];
+  const journal = new Journal();
+  const [home, application] = [temporaryDirectory(), temporaryDirectory()];
   const [script, log] = [join(application, 'app.mjs'), join(home, 'app.log')];
   writeFileSync(join(application, 'package.json'), '{}');
   writeFileSync(script, `import ${JSON.stringify(pathToFileURL(PROGRAM))};`);

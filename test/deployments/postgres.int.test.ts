@@ -10,7 +10,7 @@ async function runFleet(t: TestContext, isPooled: boolean): Promise<void> {
   const server = await PostgresServer.start(t);
   const link = await Link.open(Math.random);
   link.setTarget(isPooled ? await server.startPooler() : server.port);
-  const journal = new Journal(t);
+  const journal = new Journal();
   const environment = { ...journal.environment, QUORATE_POSTGRES: urlAt(link.port) };
   const [running, all]: [Program[], Program[]] = [[], []];
   const untilWorking = (): Promise<void> => journal.untilWorking(running.map(({ child }) => child.pid));

@@ -12,7 +12,7 @@ test(
   async (t) => {
     const servers = await startServers(t);
     const [killed, removed, kept] = servers as [RedisServerProgram, RedisServerProgram, RedisServerProgram];
-    const journal = new Journal(t);
+    const journal = new Journal();
     const environment = { ...journal.environment, QUORATE_REDIS: urlsOf(servers).join() };
     const instances = [1, 2, 3].map(() => startProgram(t, process.execPath, [PROGRAM], environment));
     const untilWorking = (): Promise<void> => journal.untilWorking(instances.map(({ child }) => child.pid));

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { request, type IncomingMessage } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { skipWithoutChromium, startBrowser } from '../kit/browser.ts';
 import { hasElixir } from '../kit/elixir.ts';
+import { temporaryDirectory } from '../kit/directories.ts';
 import { exampleProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
@@ -178,13 +178,8 @@ test('drain: open requests are answered, and the count continues on another node
 
 /** Starts an example that uses local mode several times. */
 function startInstances(context: TestContext, name: string, count: number): Program[] {
-  const env = { QUORATE_DATA_DIR: mkdtempSync(join(tmpdir(), 'quorate-example-')) };
-  const instances = Array.from({ length: count }, () =>
-    startProgram(context, process.execPath, [exampleProgram(name)], env),
-  );
-  // Hooks run in order, so the instances have exited by then.
-  context.after(() => rmSync(env.QUORATE_DATA_DIR, { recursive: true }));
-  return instances;
+  const env = { QUORATE_DATA_DIR: temporaryDirectory() };
+  return Array.from({ length: count }, () => startProgram(context, process.execPath, [exampleProgram(name)], env));
 }
 
 test('fastify: three instances sell ten apples in total, and refuse further orders', async (context) => {

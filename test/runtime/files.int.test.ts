@@ -7,8 +7,8 @@ import { makeDirectory, openDirectory } from '../../runtime/files.ts';
 import { IoFile } from '../../runtime/io/io.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 
-test('a log that is extended ahead of its writes contains them in order, followed by zeros', async (t) => {
-  const directory = temporaryDirectory(t);
+test('a log that is extended ahead of its writes contains them in order, followed by zeros', async () => {
+  const directory = temporaryDirectory();
   const log = await openDirectory(directory, Date.now).create('log', true);
   const writes = Array.from({ length: 100 }, (_, i) => Buffer.alloc(1000, i + 1));
   for (const bytes of writes) await log.write(bytes);
@@ -20,8 +20,8 @@ test('a log that is extended ahead of its writes contains them in order, followe
 test(
   'a log is synced by each write, and another file on request and every few megabytes',
   { skip: process.platform !== 'linux' },
-  async (t) => {
-    const directory = temporaryDirectory(t);
+  async () => {
+    const directory = temporaryDirectory();
     // This device accepts every write and fails every sync, which shows when a sync happens.
     await symlink('/dev/null', join(directory, 'file'));
     const opened = openDirectory(directory, Date.now);
@@ -35,8 +35,8 @@ test(
   },
 );
 
-test('a removed directory fails writes to its open files, and is not created again', async (t) => {
-  const directory = join(temporaryDirectory(t), 'buckets');
+test('a removed directory fails writes to its open files, and is not created again', async () => {
+  const directory = join(temporaryDirectory(), 'buckets');
   const opened = openDirectory(directory, Date.now);
   const log = await opened.create('log', true);
   await rm(directory, { recursive: true });
@@ -47,8 +47,8 @@ test('a removed directory fails writes to its open files, and is not created aga
   await assert.rejects(opened.create('next'), { code: 'ENOENT' });
 });
 
-test('a missing directory is empty, but a link to a missing volume is an error', async (t) => {
-  const directory = temporaryDirectory(t);
+test('a missing directory is empty, but a link to a missing volume is an error', async () => {
+  const directory = temporaryDirectory();
   const opened = openDirectory(join(directory, 'buckets'), Date.now);
   assert.deepEqual(await opened.list(), []);
   await symlink(join(directory, 'volume'), opened.path);
@@ -56,7 +56,7 @@ test('a missing directory is empty, but a link to a missing volume is an error',
 });
 
 test('the parent of each new directory is synced, even if an earlier sync failed', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const sync = t.mock.method(IoFile.prototype, 'sync');
   await makeDirectory(join(directory, 'buckets', 'one'));
   assert.equal(sync.mock.callCount(), 2);

@@ -1,7 +1,5 @@
 /** `Bucket` and `Cluster` under an application's own supervisor, on a node that `startQuorate` has not started. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Bucket, Cluster, kv, leader, PauseUntil, PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
@@ -17,6 +15,7 @@ import {
   type ChildSpec,
   type InitResult,
 } from '../../../supervisors/index.ts';
+import { temporaryDirectory } from '../../kit/directories.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 
@@ -48,13 +47,12 @@ async function createApplications(
   context: TestContext,
   { count, clusterSize = count, threads, leaseMs = LEASE_MS }: Setup,
 ): Promise<Application[]> {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-embedded-'));
+  const directory = temporaryDirectory();
   const epmd = { port: await freePort() };
   const peers = Array.from({ length: clusterSize }, (_, i) => nameOf(i + 1));
   const all: Application[] = [];
   context.after(async () => {
     for (const { node } of all.toReversed()) await node.stop();
-    rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   });
   for (let number = 1; number <= count; number++) {
     const codes: string[] = [];

@@ -24,8 +24,8 @@ function assertRefused(directory: string, condition: string): Promise<void> {
   });
 }
 
-test('concurrent first starts create one cookie, which only its owner can read', async (t) => {
-  const directory = temporaryDirectory(t);
+test('concurrent first starts create one cookie, which only its owner can read', async () => {
+  const directory = temporaryDirectory();
   assert.equal(await readCookieIn(directory), null);
   const cookies = await Promise.all(Array.from({ length: 8 }, () => ensureCookie(directory)));
   assert.deepEqual(new Set(cookies), new Set([await readCookieIn(directory)]));
@@ -33,8 +33,8 @@ test('concurrent first starts create one cookie, which only its owner can read',
   assert.deepEqual(readdirSync(directory), ['cookie']);
 });
 
-test('a cookie that others can read or write, or that is empty, is refused', async (t) => {
-  const directory = temporaryDirectory(t);
+test('a cookie that others can read or write, or that is empty, is refused', async () => {
+  const directory = temporaryDirectory();
   writeFileSync(join(directory, 'cookie'), Buffer.alloc(32), { mode: 0o600 });
   await assertRefused(directory, 'cookie_empty');
   for (const mode of [0o640, 0o602]) {
@@ -43,22 +43,22 @@ test('a cookie that others can read or write, or that is empty, is refused', asy
   }
 });
 
-test('a cookie file that is a symbolic link is refused', async (t) => {
-  const directory = temporaryDirectory(t);
+test('a cookie file that is a symbolic link is refused', async () => {
+  const directory = temporaryDirectory();
   writeFileSync(join(directory, 'planted'), 'planted', { mode: 0o600 });
   symlinkSync('planted', join(directory, 'cookie'));
   await assertRefused(directory, 'cookie_behind_link');
 });
 
-test('a cookie file that another user owns is refused', { skip: skipWithoutOtherOwners() }, async (t) => {
-  const directory = temporaryDirectory(t);
+test('a cookie file that another user owns is refused', { skip: skipWithoutOtherOwners() }, async () => {
+  const directory = temporaryDirectory();
   await ensureCookie(directory);
   chownSync(join(directory, 'cookie'), 12_345, 12_345);
   await assertRefused(directory, 'cookie_of_other_user');
 });
 
-test("a cookie file behind another user's symbolic link is refused", { skip: skipWithoutOtherOwners() }, async (t) => {
-  const root = temporaryDirectory(t);
+test("a cookie file behind another user's symbolic link is refused", { skip: skipWithoutOtherOwners() }, async () => {
+  const root = temporaryDirectory();
   mkdirSync(join(root, 'real', 'state'), { recursive: true });
   symlinkSync('real', join(root, 'planted'));
   symlinkSync('planted/', join(root, 'own'));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import {
   DataDirectory,
   inspectDataDirectory,
@@ -25,8 +25,8 @@ async function load(path: string): Promise<HardState | null> {
 }
 
 /** Creates the directory of a stopped member, with one table file. */
-async function usedDirectory(t: TestContext): Promise<string> {
-  const path = join(temporaryDirectory(t), 'n1');
+async function usedDirectory(): Promise<string> {
+  const path = join(temporaryDirectory(), 'n1');
   const directory = await DataDirectory.open(path, realEnv);
   await directory.save(HARD);
   await (await directory.tableFiles(1).directory.create('1.wal-1')).close();
@@ -34,8 +34,8 @@ async function usedDirectory(t: TestContext): Promise<string> {
   return path;
 }
 
-test('a corrupt or missing hard state is not mistaken for a new directory', async (t) => {
-  const path = await usedDirectory(t);
+test('a corrupt or missing hard state is not mistaken for a new directory', async () => {
+  const path = await usedDirectory();
   assert.deepEqual(await load(path), HARD);
   const file = join(path, 'hard-state');
   await writeFile(file, (await readFile(file, 'utf8')).replace('n1@', 'n2@'));
@@ -44,15 +44,15 @@ test('a corrupt or missing hard state is not mistaken for a new directory', asyn
   await assert.rejects(load(path), { code: 'state_damaged' });
 });
 
-test('the directory of a development version is refused and left unchanged', async (t) => {
-  const path = temporaryDirectory(t);
+test('the directory of a development version is refused and left unchanged', async () => {
+  const path = temporaryDirectory();
   await writeFile(join(path, 'record.json'), '{}');
   await assert.rejects(load(path), { code: 'state_foreign' });
   assert.deepEqual(await readdir(path), ['record.json']);
 });
 
-test('nothing is saved to the empty mount point of a directory that has been unmounted', async (t) => {
-  const path = await usedDirectory(t);
+test('nothing is saved to the empty mount point of a directory that has been unmounted', async () => {
+  const path = await usedDirectory();
   const directory = await DataDirectory.open(path, realEnv);
   await rename(path, `${path}-volume`);
   await mkdir(path);
@@ -64,7 +64,7 @@ test('nothing is saved to the empty mount point of a directory that has been unm
 });
 
 test('a write to an open log fails after the file at its path has been replaced', async (t) => {
-  const path = temporaryDirectory(t);
+  const path = temporaryDirectory();
   const log = await openDirectory(path, () => 0).create('log', true);
   t.after(() => log.close());
   await rename(join(path, 'log'), join(path, 'moved'));
@@ -90,8 +90,8 @@ test(
   },
 );
 
-test('a reset deletes nothing if one of the directories is in use', async (t) => {
-  const paths = [await usedDirectory(t), await usedDirectory(t)] as const;
+test('a reset deletes nothing if one of the directories is in use', async () => {
+  const paths = [await usedDirectory(), await usedDirectory()] as const;
   const inUse = await DataDirectory.open(paths[1], realEnv);
   await Promise.all(
     [resetDataDirectories(paths), load(paths[1])].map((refused) => assert.rejects(refused, { code: 'state_in_use' })),
@@ -101,8 +101,8 @@ test('a reset deletes nothing if one of the directories is in use', async (t) =>
     assert.deepEqual([await load(path), await readdir(join(path, 'buckets'))], [HARD, ['1.wal-1']]);
 });
 
-test("a reset deletes the node's state and keeps other files", async (t) => {
-  const path = await usedDirectory(t);
+test("a reset deletes the node's state and keeps other files", async () => {
+  const path = await usedDirectory();
   await writeFile(join(path, 'buckets', 'notes.txt'), '');
   assert.deepEqual(await inspectDataDirectory(path), { node: HARD.name, hasData: true });
   await resetDataDirectories([path]);
@@ -110,8 +110,8 @@ test("a reset deletes the node's state and keeps other files", async (t) => {
   assert.deepEqual(await readdir(join(path, 'buckets')), ['notes.txt']);
 });
 
-test('after an interrupted reset, the directory is refused until the reset is repeated', async (t) => {
-  const path = await usedDirectory(t);
+test('after an interrupted reset, the directory is refused until the reset is repeated', async () => {
+  const path = await usedDirectory();
   const obstacle = join(path, 'buckets', '1.wal-2');
   await mkdir(obstacle);
   await assert.rejects(resetDataDirectories([path]), { code: 'state_unusable' });

@@ -31,8 +31,8 @@ async function assertFree(directory: string): Promise<void> {
   await (await lockDirectory(directory)).release();
 }
 
-test('one of many concurrent attempts gets the lock, and none leaves a file', async (t) => {
-  const directory = temporaryDirectory(t);
+test('one of many concurrent attempts gets the lock, and none leaves a file', async () => {
+  const directory = temporaryDirectory();
   const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
   const winners = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   assert.equal(winners.length, 1);
@@ -41,7 +41,7 @@ test('one of many concurrent attempts gets the lock, and none leaves a file', as
 });
 
 test('one of several simultaneous attempts that do not wait gets the lock, and its followers learn its name', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const names = ['a', 'b', 'c', 'd'];
   const results = await Promise.allSettled(names.map((name) => lockDirectory(directory, name)));
   const winners = results.flatMap((result, i) =>
@@ -57,7 +57,7 @@ test('one of several simultaneous attempts that do not wait gets the lock, and i
 });
 
 test('an attempt waits for a lock that is about to be released', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const first = await lockDirectory(directory);
   const { mock } = t.mock.method(io, 'readdir');
   const second = lockDirectory(directory);
@@ -67,7 +67,7 @@ test('an attempt waits for a lock that is about to be released', async (t) => {
 });
 
 test("a killed process releases the lock, and the application's files stay", async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   await writeFile(join(directory, 'lock-owners.json'), '{}');
   (await holdElsewhere(t, directory)).kill();
   await assertFree(directory);
@@ -75,7 +75,7 @@ test("a killed process releases the lock, and the application's files stay", asy
 });
 
 test('the lock holds between containers', { skip: skipWithoutPidNamespaces() }, async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const program = await holdElsewhere(t, directory, IN_PID_NAMESPACE);
   await assert.rejects(lockDirectory(directory), DirectoryInUse);
   program.kill();
@@ -83,7 +83,7 @@ test('the lock holds between containers', { skip: skipWithoutPidNamespaces() }, 
 });
 
 test('the directory stays locked until a call that is in progress on the I/O thread has ended', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const lock = await lockDirectory(directory);
   const fifo = createFifo(t);
   const blocked = io.readText(fifo.path);
@@ -94,7 +94,7 @@ test('the directory stays locked until a call that is in progress on the I/O thr
 });
 
 test('a holder that exits while it is being probed has released the lock', async (t) => {
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const holder = net.createServer().listen(join(directory, 'lock-1-0123456789abcdef'));
   await once(holder, 'listening');
   const { connect } = net;
@@ -112,8 +112,8 @@ test('a holder that exits while it is being probed has released the lock', async
   assert.ok(mock.callCount() > 0);
 });
 
-test('the lock is released even if its socket cannot be removed', async (t) => {
-  const parent = temporaryDirectory(t);
+test('the lock is released even if its socket cannot be removed', async () => {
+  const parent = temporaryDirectory();
   const [directory, moved] = [join(parent, 'data'), join(parent, 'moved')];
   await mkdir(directory);
   const lock = await lockDirectory(directory);
@@ -128,7 +128,7 @@ for (const platform of new Set([process.platform, 'darwin'])) {
     const own = process.platform;
     Object.defineProperty(process, 'platform', { value: platform });
     t.after(() => Object.defineProperty(process, 'platform', { value: own }));
-    const directory = join(temporaryDirectory(t), 'a'.repeat(200));
+    const directory = join(temporaryDirectory(), 'a'.repeat(200));
     await mkdir(directory);
     const lock = await lockDirectory(directory);
     await assert.rejects(lockDirectory(directory), DirectoryInUse);

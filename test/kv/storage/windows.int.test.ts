@@ -23,7 +23,7 @@ const APPLICATION = `
 `;
 
 test('local mode locks its directory with a named pipe', async (t) => {
-  const cwd = temporaryDirectory(t);
+  const cwd = temporaryDirectory();
   writeFileSync(join(cwd, 'pretend.cjs'), PRETEND);
   writeFileSync(join(cwd, 'app.mjs'), APPLICATION);
   const pipes = (): string[] => readdirSync(cwd).filter((name) => name.startsWith('\\\\.\\pipe\\'));

@@ -25,7 +25,7 @@ test('a worker thread calls actors, hosts them, and leaves them to the main thre
 });
 
 test('actors keep their state across a restart of an embedded supervision tree', async (t) => {
-  const dataDir = temporaryDirectory(t);
+  const dataDir = temporaryDirectory();
   const epmd = { port: await freePort() };
   const node = await LocalNode.start({ name: 'alone@127.0.0.1', cookie: 'secret', epmd, logger: false });
   t.after(() => node.stop());

@@ -14,7 +14,7 @@ import { until } from '../../../kit/wait.ts';
 async function startNodes(context: TestContext, options: { leaseMs?: number; threads?: number }): Promise<Quorate[]> {
   const nodes: Quorate[] = [];
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
-  const [directory, epmd] = [temporaryDirectory(context), { port: await freePort() }];
+  const [directory, epmd] = [temporaryDirectory(), { port: await freePort() }];
   for (const name of ['n1', 'n2', 'n3']) {
     const own = { name: `${name}@127.0.0.1`, dataDir: join(directory, name) };
     nodes.push(await startQuorate({ cookie: 'secret', epmd, logger: false, ...own, ...options }));

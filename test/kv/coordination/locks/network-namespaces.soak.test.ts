@@ -3,7 +3,7 @@
  * partitioned holder stops by its own clock before the next one starts, and its late write is refused.
  */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { hasCode } from '../../../../runtime/errors.ts';
 import { NamespaceNetwork, skipWithoutNamespaces } from '../../../faults/namespaces.ts';
@@ -39,8 +39,8 @@ async function withHosts(fn: (programs: ThreePrograms, network: NamespaceNetwork
 }
 
 /** Resolves to the outcome of the write that the holder attempts during the partition. */
-async function partitionHolder(t: TestContext, [holder, next, other]: ThreePrograms, cut: Breakage): Promise<unknown> {
-  const workLog = createWorkLog(t);
+async function partitionHolder([holder, next, other]: ThreePrograms, cut: Breakage): Promise<unknown> {
+  const workLog = createWorkLog();
   const before = await hold(holder, 'job', { workLog });
   await holder.ask('write', 'stock', 'before', 'job');
   const waiting = hold(next, 'job', { workLog });
@@ -72,23 +72,23 @@ test("a killed holder is replaced when its lease expires, or sooner with takeove
   }),
 );
 
-test('a holder that is partitioned in both directions stops first, and its late write is fenced', { skip }, (t) =>
+test('a holder that is partitioned in both directions stops first, and its late write is fenced', { skip }, () =>
   withHosts(async (programs, network) => {
-    const late = await partitionHolder(t, programs, network.cut([1], [2, 3], 'both ways'));
+    const late = await partitionHolder(programs, network.cut([1], [2, 3], 'both ways'));
     assert.ok(hasCode(late, 'fenced'), String(late));
   }),
 );
 
-test('a holder whose outgoing packets are dropped stops first, and its late write is fenced', { skip }, (t) =>
+test('a holder whose outgoing packets are dropped stops first, and its late write is fenced', { skip }, () =>
   withHosts(async (programs, network) => {
-    const late = await partitionHolder(t, programs, network.cut([1], [2, 3], 'one way'));
+    const late = await partitionHolder(programs, network.cut([1], [2, 3], 'one way'));
     assert.ok(hasCode(late, 'fenced'), String(late));
   }),
 );
 
-test('a holder whose incoming packets are dropped stops before the next holder starts', { skip }, (t) =>
+test('a holder whose incoming packets are dropped stops before the next holder starts', { skip }, () =>
   withHosts(async (programs, network) => {
-    const late = await partitionHolder(t, programs, network.cut([2, 3], [1], 'one way'));
+    const late = await partitionHolder(programs, network.cut([2, 3], [1], 'one way'));
     // The write may have been applied while the lock was still held.
     assert.ok(late === 'late' || hasCode(late, 'fenced'), String(late));
   }),

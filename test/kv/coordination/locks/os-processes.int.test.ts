@@ -45,7 +45,7 @@ async function startBehindProxies(t: TestContext): Promise<[ThreePrograms, Proxy
 
 test('a holder that is killed on the same machine is replaced without waiting for its lease', async (t) => {
   const [first, second] = await startThree(await createLockCluster(t, LONG_LEASE_MS));
-  const workLog = createWorkLog(t);
+  const workLog = createWorkLog();
   const before = await hold(first, 'job', { workLog });
   const waiting = hold(second, 'job', { workLog });
   await second.ask('read', 'anything');
@@ -84,7 +84,7 @@ const PARTITIONS: Record<string, LinkMode> = {
 for (const [name, mode] of Object.entries(PARTITIONS))
   test(`a partitioned holder stops before the next one starts: ${name}`, async (t) => {
     const [[first, second], network] = await startBehindProxies(t);
-    const workLog = createWorkLog(t);
+    const workLog = createWorkLog();
     const before = await hold(first, 'job', { workLog });
     const partition = network.around(1, mode);
     await partition.begin();
@@ -99,7 +99,7 @@ for (const [name, mode] of Object.entries(PARTITIONS))
 
 test("negative control: with takeover: 'fenced', the work log shows the overlap with a partitioned holder", async (t) => {
   const [[first, second], network] = await startBehindProxies(t);
-  const workLog = createWorkLog(t);
+  const workLog = createWorkLog();
   const before = await hold(first, 'job', { workLog, takeover: 'fenced' });
   await network.around(1, { kind: 'cut' }).begin();
   const after = await hold(second, 'job', { workLog });

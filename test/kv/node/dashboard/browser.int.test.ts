@@ -218,7 +218,7 @@ for (const [name, mode] of Object.entries(MODES))
   test(`every view shows its data in ${name} mode`, { skip: skip || (mode.skip ?? false) }, async (t) => {
     const nodes: Shop[] = [];
     t.after(() => Promise.all(nodes.map((node) => node.kill())));
-    for (const options of await mode.options(t, temporaryDirectory(t))) {
+    for (const options of await mode.options(t, temporaryDirectory())) {
       nodes.push(new NodeProgram({ threads: 0, logger: false, ...LONG_LEASE, ...options }, { program }));
       await nodes.at(-1)?.started();
     }

@@ -20,7 +20,7 @@ async function startTwo(t: TestContext, more: Readonly<Record<string, string>>):
   const [server, network, journal] = [
     await PostgresServer.start(t),
     await NamespaceNetwork.open([1, 2]),
-    new Journal(t),
+    new Journal(),
   ];
   const environment = { ...journal.environment, ...more, QUORATE_POSTGRES: server.socketUrl };
   const start = (host: number): Program => {

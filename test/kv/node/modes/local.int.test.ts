@@ -32,7 +32,7 @@ class Application {
 
   constructor(t: TestContext) {
     t.after(() => Promise.all(this.#nodes.map((node) => node.stop())));
-    this.dataDir = temporaryDirectory(t);
+    this.dataDir = temporaryDirectory();
   }
 
   async start(options: QuorateOptions = {}): Promise<Quorate> {
@@ -178,7 +178,7 @@ test('after the directory is removed, the running nodes stop serving and leave i
 
 test('a voter whose directory is replaced by a copy does not write to either of them', async (t) => {
   const application = new Application(t);
-  const [{ dataDir }, elsewhere] = [application, temporaryDirectory(t)];
+  const [{ dataDir }, elsewhere] = [application, temporaryDirectory()];
   const voter = await application.start();
   await set(voter, 'a', 1);
   renameSync(dataDir, join(elsewhere, 'original'));

@@ -17,7 +17,7 @@ import { freePort } from '../../../kit/ports.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 
 test('three instances with the same settings share one machine, and the command reaches them', async (t) => {
-  const [journal, home, epmdPort] = [new Journal(t), temporaryDirectory(t), await freePort()];
+  const [journal, home, epmdPort] = [new Journal(), temporaryDirectory(), await freePort()];
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = ports.map((port) => `127.0.0.1:${port}`);
   const names = ports.map((port) => `quorate-${port}@127.0.0.1`).sort();
@@ -40,7 +40,7 @@ test('three instances with the same settings share one machine, and the command 
   assert.deepEqual(readdirSync(join(home, 'quorate')).map(decodeURIComponent).sort(), names);
   await assert.rejects(once(connect(epmdPort, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' });
 
-  const elsewhere = { XDG_STATE_HOME: temporaryDirectory(t) };
+  const elsewhere = { XDG_STATE_HOME: temporaryDirectory() };
   const asked = await succeed(['status', peers[1] ?? '', '--json'], { ...common, ...elsewhere });
   assert.match(asked, new RegExp(`"node":"quorate-${ports[1]}@`));
   await succeed(['lock', 'job', '--', 'true'], { ...withPeers, ...elsewhere });
@@ -60,7 +60,7 @@ test('a node that loses the race for an entry skips the other entries that are t
     await once(server, 'listening');
   };
   const peers = [first, second, third].map((port) => `127.0.0.1:${port}`);
-  const plan = await planPeers({ peers, cookie: 'secret', dataDir: temporaryDirectory(t) });
+  const plan = await planPeers({ peers, cookie: 'secret', dataDir: temporaryDirectory() });
   await occupy(first);
   await occupy(second);
   assert.equal((await plan.ifTaken?.())?.node.name, `quorate-${third}@127.0.0.1`);
@@ -88,7 +88,7 @@ test('nodes without names bootstrap a cluster from an SRV record', async (t) => 
     await Promise.all(nodes.map((node) => node.stop()));
     server.close();
   });
-  const directory = temporaryDirectory(t);
+  const directory = temporaryDirectory();
   const options = { peers: 'srv:_quorate._tcp.app.test', cookie: 'secret', threads: 0, logger: false } as const;
   for (const port of ports) nodes.push(await startQuorate({ ...options, dataDir: join(directory, `${port}`) }));
   await Promise.all(nodes.map((node) => node.ready()));

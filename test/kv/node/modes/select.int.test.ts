@@ -24,8 +24,8 @@ function clusterOf({ store }: Deployment): CheckedClusterOptions {
   return store.options;
 }
 
-test('a name selects Paxos mode, unless local is set', async (t) => {
-  const options = { name: 'n1@127.0.0.1', dataDir: temporaryDirectory(t) };
+test('a name selects Paxos mode, unless local is set', async () => {
+  const options = { name: 'n1@127.0.0.1', dataDir: temporaryDirectory() };
   assert.equal(clusterOf(await plan(options)).initialMembers.length, 3);
   assert.equal(clusterOf(await plan(options, { QUORATE_LOCAL: 'true' })).isLocal, true);
   await assert.rejects(plan({}, { QUORATE_LOCAL: 'yes' }), badarg({ variable: 'QUORATE_LOCAL' }));
@@ -42,8 +42,8 @@ test('a mode in code overrides the environment, except for local mode, and two m
   await assert.rejects(plan({ peers: PEERS, postgres: POSTGRES }), refused);
 });
 
-test('options that do not apply in local mode are refused before the directory is created', async (t) => {
-  const dataDir = join(temporaryDirectory(t), 'data');
+test('options that do not apply in local mode are refused before the directory is created', async () => {
+  const dataDir = join(temporaryDirectory(), 'data');
   const refused = (options: QuorateOptions, details: Record<string, unknown>): Promise<void> =>
     assert.rejects(plan({ local: true, dataDir, ...options }), badarg(details));
   await refused({ clusterSize: 3 }, { condition: 'not_in_local_mode', argument: 'clusterSize' });
@@ -54,8 +54,8 @@ test('options that do not apply in local mode are refused before the directory i
   assert.equal(existsSync(dataDir), false);
 });
 
-test('local mode is refused on a hosting platform unless it is explicit or in memory', async (t) => {
-  const dataDir = temporaryDirectory(t);
+test('local mode is refused on a hosting platform unless it is explicit or in memory', async () => {
+  const dataDir = temporaryDirectory();
   const variables = [
     'KUBERNETES_SERVICE_HOST',
     'ECS_CONTAINER_METADATA_URI_V4',
@@ -73,15 +73,15 @@ test('local mode is refused on a hosting platform unless it is explicit or in me
   }
 });
 
-test('a container on an unknown platform gets one warning, and a directory with other files gets no .gitignore', async (t) => {
-  const dataDir = temporaryDirectory(t);
+test('a container on an unknown platform gets one warning, and a directory with other files gets no .gitignore', async () => {
+  const dataDir = temporaryDirectory();
   writeFileSync(join(dataDir, 'notes'), '');
   assert.deepEqual((await plan({ dataDir }, { container: 'podman' })).warnings, [{ code: 'local_in_container' }]);
   assert.equal(existsSync(join(dataDir, '.gitignore')), false);
 });
 
-test("the default directory is beside the package.json of the application's script", (t) => {
-  const root = realpathSync(temporaryDirectory(t));
+test("the default directory is beside the package.json of the application's script", () => {
+  const root = realpathSync(temporaryDirectory());
   for (const name of ['app', 'other', 'app/node_modules/next']) {
     mkdirSync(join(root, name, 'src'), { recursive: true });
     for (const file of ['package.json', 'src/main.js']) writeFileSync(join(root, name, file), '{}');

@@ -39,7 +39,7 @@ test('commands find the application in its directory, and the dashboard follows 
     process.execPath,
     [COMMAND, 'status'],
     { QUORATE_DATA_DIR: dataDir },
-    temporaryDirectory(t),
+    temporaryDirectory(),
   );
   assert.equal(await elsewhere.ended(), 0, elsewhere.output());
   assert.match(await succeed('locks'), /report/);
