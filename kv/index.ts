@@ -68,7 +68,7 @@ export type {
   PutResult,
   Refused,
 } from './bucket/operations/results.ts';
-export type { DashboardOptions, Dashboard } from './node/dashboard/server.ts';
+export type { DashboardOptions, Dashboard } from './tools/dashboard/server.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';
@@ -76,11 +76,11 @@ export type { Outcome as TickOutcome } from './coordination/cron/record.ts';
 export { cron } from './coordination/cron/cron.ts';
 export type { Scheduled } from './coordination/cron/cron.ts';
 export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
-export { Actor } from './coordination/actors/actor.ts';
-export type { ActorClass, ActorState, ActorStub } from './coordination/actors/actor.ts';
-export { actors } from './coordination/actors/actors.ts';
-export type { Actors } from './coordination/actors/actors.ts';
-export type { ActorCallOptions, ActorsOptions } from './coordination/actors/options.ts';
+export { Actor } from './actors/actor.ts';
+export type { ActorClass, ActorState, ActorStub } from './actors/actor.ts';
+export { actors } from './actors/actors.ts';
+export type { Actors } from './actors/actors.ts';
+export type { ActorCallOptions, ActorsOptions } from './actors/options.ts';
 export type { SingletonChildOptions } from './coordination/singletons/names.ts';
 export type { SingletonOptions } from './coordination/singletons/options.ts';
 export type { SingletonPlacement } from './coordination/singletons/placement.ts';

@@ -1,6 +1,6 @@
 /**
  * Everything that supervisors/ and kv/ use from the runtime beyond its public API. Those layers import public names
- * from index.ts or erlang/index.ts and all other names from this file, which test/tooling/tidy.ts enforces. The package
+ * from index.ts or erlang/index.ts and all other names from this file, which scripts/tidy.ts enforces. The package
  * does not export this file.
  */
 

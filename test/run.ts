@@ -3,10 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative, sep } from 'node:path';
-import { forTests } from './tooling/environment.ts';
-import type { Durations } from './tooling/reporter.ts';
-import { JOINED, repositoryRoot } from './tooling/repository.ts';
-import { runsAlone, selectFiles, tierOf, TIERS, type TestFile, type Tier } from './tooling/tiers.ts';
+import { forTests } from '../scripts/environment.ts';
+import type { Durations } from './runner/reporter.ts';
+import { JOINED, repositoryRoot } from '../scripts/repository.ts';
+import { runsAlone, selectFiles, tierOf, TIERS, type TestFile, type Tier } from './runner/tiers.ts';
 
 const HELP = `Usage: npm test -- [WORD...] [options]
 
@@ -26,7 +26,7 @@ const CONCURRENCY = Math.min(4, 2 * availableParallelism());
 /** From this number of files on, bundling the library saves more start-up time than it costs. */
 const BUNDLE_FROM_FILES = 30;
 /** These tests read or patch the compiler's output, or import the package by its name, so they cannot use bundles. */
-const NEEDS_COMPILER_OUTPUT = /^(?:sim|tooling|docs|types|examples)\//;
+const NEEDS_COMPILER_OUTPUT = /^(?:sim|scripts|runner|docs|types|examples)\//;
 /** The options whose value may be the next argument. */
 const TAKES_VALUE = /^--(?:tier|test-(?:name-pattern|skip-pattern|shard|timeout|concurrency))$/;
 
@@ -74,7 +74,7 @@ function temporaryDirectory(prefix: string): string {
 async function bundleLibrary(): Promise<string> {
   // The copy lies beside dist/, because tests find the repository relative to themselves.
   const directory = temporaryDirectory(join(repositoryRoot, JOINED));
-  const { joinModules } = await import('./tooling/bundle.ts');
+  const { joinModules } = await import('../scripts/bundle.ts');
   await joinModules(directory);
   return directory;
 }
@@ -82,7 +82,7 @@ async function bundleLibrary(): Promise<string> {
 /** Bundles the package as users get it, for the OS processes that tests start. See kit/package.ts. */
 function stagePackage(): void {
   const directory = temporaryDirectory(join(tmpdir(), 'quorate-bundled-'));
-  const stage = join(compiledTests, 'tooling', 'stage.js');
+  const stage = join(compiledTests, '..', 'scripts', 'stage.js');
   if (spawnSync(process.execPath, [stage, directory], { stdio: 'inherit' }).status !== 0) {
     throw new Error('The package cannot be bundled. See the messages above.');
   }
@@ -108,7 +108,7 @@ function runFiles(paths: readonly string[], concurrency: number, options: readon
     '--test',
     '--test-reporter=spec',
     '--test-reporter-destination=stdout',
-    `--test-reporter=${new URL('tooling/reporter.js', import.meta.url).href}`,
+    `--test-reporter=${new URL('runner/reporter.js', import.meta.url).href}`,
     `--test-reporter-destination=${reportFile}`,
     `--test-concurrency=${concurrency}`,
     `--test-timeout=${FILE_TIMEOUT_MS}`,

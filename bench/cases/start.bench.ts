@@ -9,7 +9,7 @@ import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import type { BenchCase, Samples, Size } from '../case.ts';
 import { createDirectory } from '../load/directory.ts';
 
-const STAGE = fileURLToPath(new URL('../../test/tooling/stage.js', import.meta.url));
+const STAGE = fileURLToPath(new URL('../../scripts/stage.js', import.meta.url));
 const STARTS = 15;
 const ALONE = {
   name: 'one@127.0.0.1',

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
-import { dependenciesAreFresh, installDependencies } from '../../test/tooling/setup/dependencies.mjs';
+import { dependenciesAreFresh, installDependencies } from '../../scripts/setup/dependencies.mjs';
 import { copyPages } from './pages.mjs';
 import { htmlRoot, repositoryRoot, siteRoot } from './paths.mjs';
 

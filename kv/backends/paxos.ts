@@ -10,8 +10,8 @@ import { plainStyle } from '../bucket/operations/results.ts';
 import { refuseUnanswered, runOnLocalProposer } from '../bucket/operations/run-request.ts';
 import { TOMBSTONE, versionOf, type Change } from '../paxos/change.ts';
 import type { Cell } from '../paxos/messages.ts';
-import { sleepInProcess } from '../common/processes.ts';
-import { selectsOf } from '../common/selector.ts';
+import { sleepInProcess } from '../servers/processes.ts';
+import { selectsOf } from '../selector.ts';
 import { Subscription, type WatchPlan } from '../bucket/learner/subscription.ts';
 import {
   KEEP,

@@ -10,9 +10,9 @@
 import { isAtom, type Atom, type Env, type Pid, type Placement, type Self } from '../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, innerOf, nameAtom, currentEnv } from '../../runtime/internal.ts';
 import { Supervisor, type CallerOptions, type ChildSpec, type SupervisorInit } from '../../supervisors/index.ts';
-import { acceptorName, learnerName, proposerName } from '../common/bucket-names.ts';
+import { acceptorName, learnerName, proposerName } from './names.ts';
 import { request, type RequestOptions } from '../membership/ask.ts';
-import { markInternal } from '../common/processes.ts';
+import { markInternal } from '../servers/processes.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { createBucketContext, type BucketContext, type SweepTimes } from './context.ts';
 import { isExternal, startExternalProposer } from './external.ts';

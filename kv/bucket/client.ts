@@ -9,8 +9,8 @@
 import { isDown, type Pid, type Self, type TimerHandle } from '../../runtime/index.ts';
 import { innerOf, TermWriter, type Scheduler } from '../../runtime/internal.ts';
 import { UNKNOWN } from '../paxos/decide.ts';
-import { acceptorName, learnerName, proposerName, standInName } from '../common/bucket-names.ts';
-import { markInternal } from '../common/processes.ts';
+import { acceptorName, learnerName, proposerName, standInName } from './names.ts';
+import { markInternal } from '../servers/processes.ts';
 import {
   ABSENT,
   cancelTerm,

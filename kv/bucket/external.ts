@@ -2,10 +2,10 @@
 import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
-import { tryCall } from '../common/processes.ts';
+import { tryCall } from '../servers/processes.ts';
 import { KeyMap } from '../key-map.ts';
-import { proposerName } from '../common/bucket-names.ts';
-import type { Selector } from '../common/selector.ts';
+import { proposerName } from './names.ts';
+import type { Selector } from '../selector.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { TimerHandle } from '../../runtime/index.ts';
 import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
-import { tryCall } from '../common/processes.ts';
+import { tryCall } from '../servers/processes.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import { decodeKey } from '../key.ts';
@@ -13,15 +13,15 @@ import { newestChange } from '../paxos/change.ts';
 import { joinTables } from '../paxos/entries.ts';
 import type { Ballot, Cell, Config, Entry, Key, Member, NodeName } from '../paxos/messages.ts';
 import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
-import { acceptorName, proposerName } from '../common/bucket-names.ts';
-import { logStoreError } from '../common/cast.ts';
+import { acceptorName, proposerName } from './names.ts';
+import { logStoreError } from '../servers/casts.ts';
 import { shardAt, SHARDS } from '../storage/keys/shards.ts';
 import { AcceptorServer } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type NewestCells } from './disputes.ts';
 import { isExternal, streamPages } from './external.ts';
 import { isDisputed, PAGE_TIMEOUT_MS, readKeysPage, type KeysPage } from './listing-pages.ts';
 import { ProposerServer, queryReadiness } from './proposer/proposer-server.ts';
-import type { Selector } from '../common/selector.ts';
+import type { Selector } from '../selector.ts';
 
 const QUORUM_WAIT_MS = 10_000;
 /**

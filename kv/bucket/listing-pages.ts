@@ -9,7 +9,7 @@ import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.t
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from '../storage/entry-fields.ts';
 import { fieldsOf, malformed, readAll, readCount, writeCount } from '../storage/fields.ts';
-import { bodyOf, commonPart, selectsOf, type Selector } from '../common/selector.ts';
+import { bodyOf, commonPart, selectsOf, type Selector } from '../selector.ts';
 import { assertEntry } from '../storage/storable.ts';
 
 /** The entries of one or more whole shards. `next` is the first shard of the next page. */

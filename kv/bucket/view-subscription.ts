@@ -5,7 +5,7 @@
 import { isDown, isTagged, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom } from '../../runtime/internal.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../membership/view.ts';
-import { castTerm, CLUSTER } from '../common/cast.ts';
+import { castTerm, CLUSTER } from '../servers/casts.ts';
 import type { Needs } from './context.ts';
 
 const ATTACH: Atom = nameAtom('$attach');

@@ -23,7 +23,7 @@ import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { isCount } from '../common/shape.ts';
+import { isCount } from '../servers/shape.ts';
 import { readHolding, writeHolding } from '../storage/entry-fields.ts';
 import {
   FieldReader,

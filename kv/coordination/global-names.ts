@@ -9,15 +9,15 @@ import { setGlobalRegistry } from '../../supervisors/start/names.ts';
 import { stateOfHolder } from '../../supervisors/start/start.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { KeyMap } from '../key-map.ts';
-import { STOPPING } from '../common/cast.ts';
-import { currentScheduler } from '../common/scheduler.ts';
-import { pause } from '../common/waiting.ts';
+import { STOPPING } from '../servers/casts.ts';
+import { currentScheduler } from '../calls/scheduler.ts';
+import { pause } from '../waiting.ts';
 import { acquire } from './locks/acquire.ts';
 import type { LockHold } from './locks/hold.ts';
 import { lockLostReason } from './locks/process-lock.ts';
-import { currentHolder } from './service/client.ts';
-import { LOCK_SERVER } from './service/messages.ts';
-import { lockKey } from './service/queue.ts';
+import { currentHolder } from './lock-server/client.ts';
+import { LOCK_SERVER } from './lock-server/messages.ts';
+import { lockKey } from './lock-server/queue.ts';
 
 /** How long a registration waits for the release of a name whose holder has exited. */
 const RELEASE_MS = 5000;

@@ -2,15 +2,15 @@
 import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
-import { refuseNoNode } from '../common/scheduler.ts';
-import { within } from '../common/waiting.ts';
-import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../common/options.ts';
+import { refuseNoNode } from '../calls/scheduler.ts';
+import { within } from '../waiting.ts';
+import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../calls/options.ts';
 import { coordinationError } from './error-messages.ts';
 import { acquire } from './locks/acquire.ts';
 import type { Hold, LockHold } from './locks/hold.ts';
 import { LOCK_RULES, type LockOptions, type WaitForLock } from './locks/options.ts';
-import { clientAt, currentHolder } from './service/client.ts';
-import { lockKey, type QueueEntry } from './service/queue.ts';
+import { clientAt, currentHolder } from './lock-server/client.ts';
+import { lockKey, type QueueEntry } from './lock-server/queue.ts';
 
 const CURRENT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
 

@@ -11,16 +11,16 @@ import {
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../backends/registers.ts';
 import { aborted } from '../errors.ts';
 import { encodeValue } from '../key.ts';
-import { KeyTurn } from '../common/key-queue.ts';
-import { refuseNoNode } from '../common/scheduler.ts';
-import { assertValidOptions } from '../common/options.ts';
+import { KeyTurn } from '../calls/key-queue.ts';
+import { refuseNoNode } from '../calls/scheduler.ts';
+import { assertValidOptions } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
 import { WAIT_RULES, type WaitForLock } from './locks/options.ts';
 import { runWithLocks } from './locks/with-lock.ts';
 import { log } from './log-messages.ts';
 import { retryUntilAvailable } from './retry.ts';
-import { registersAt } from './service/remote-registers.ts';
+import { registersAt } from './remote-registers.ts';
 
 /** The lock's signal aborted before the function was called, so the caller requests the lock again. */
 const NOT_STARTED = new Error('not started');

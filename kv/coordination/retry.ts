@@ -1,8 +1,8 @@
 /** Repeats an operation on registers while the backend is unavailable. */
 import { onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { aborted, StoreError } from '../errors.ts';
-import { pause } from '../common/waiting.ts';
-import { isServiceExpected } from './service/client.ts';
+import { pause } from '../waiting.ts';
+import { isServiceExpected } from './lock-server/client.ts';
 
 const TRANSIENT_CODES: readonly string[] = ['no_quorum', 'unknown', 'timeout', 'overloaded', 'stopped', 'no_bucket'];
 const RETRY_MS = 100;

@@ -11,8 +11,8 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { aborted, StoreError } from '../errors.ts';
-import { castTo, CLUSTER } from '../common/cast.ts';
-import { randomId } from '../common/random-id.ts';
+import { castTo, CLUSTER } from '../servers/casts.ts';
+import { randomId } from '../random-id.ts';
 import { ClusterServer } from './cluster-server.ts';
 import { MEMBERSHIP_ERRORS, refusal } from './error-messages.ts';
 import type { ClusterRequest } from './state.ts';

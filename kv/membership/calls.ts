@@ -4,7 +4,7 @@ import type { Call } from '../../supervisors/index.ts';
 import { isName } from '../key.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { STORE_LOG_CODES, type StoreLogCode } from '../common/cast.ts';
+import { STORE_LOG_CODES, type StoreLogCode } from '../servers/casts.ts';
 import {
   exactly,
   isCount,
@@ -17,7 +17,7 @@ import {
   orNull,
   union,
   type Shape,
-} from '../common/shape.ts';
+} from '../servers/shape.ts';
 import { isId, isNames, SHARED_REQUESTS } from './messages.ts';
 import type { ClusterRequest, RequestAnswer } from './state.ts';
 import type { ClusterStatus } from './status.ts';

@@ -26,10 +26,10 @@ import {
 } from '../../supervisors/index.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
-import { CLUSTER, reportStartStep, logStoreError } from '../common/cast.ts';
-import { randomId } from '../common/random-id.ts';
-import type { Shape } from '../common/shape.ts';
-import { StoreServer } from '../common/store-server.ts';
+import { CLUSTER, reportStartStep, logStoreError } from '../servers/casts.ts';
+import { randomId } from '../random-id.ts';
+import type { Shape } from '../servers/shape.ts';
+import { StoreServer } from '../servers/store-server.ts';
 import { defaultDataDir } from '../storage/default-directory.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import { Replica, type ReplicaOptions } from '../storage/replica.ts';

@@ -1,7 +1,7 @@
 /** The level and text of everything that the membership reports, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
-import type { StoreLogCode } from '../common/cast.ts';
-import { listNames } from '../common/list-names.ts';
+import type { StoreLogCode } from '../servers/casts.ts';
+import { listNames } from './list-names.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import type { Proposal } from './planner.ts';
 

@@ -5,7 +5,7 @@ import { isName } from '../key.ts';
 import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
 import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';
 import type { Progress } from '../paxos/transfer.ts';
-import { exactly, isCount, isBoolean, isString, listOf, object, orNull, union, type Shape } from '../common/shape.ts';
+import { exactly, isCount, isBoolean, isString, listOf, object, orNull, union, type Shape } from '../servers/shape.ts';
 import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
 import { FIRST_ROUND_MAX } from './config.ts';

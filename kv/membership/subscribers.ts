@@ -1,7 +1,7 @@
 /** The processes on this node that subscribe to the cluster or to one bucket. Each is notified only of changes. */
 import type { Pid, Self } from '../../runtime/index.ts';
 import { equalTerms } from '../../runtime/internal.ts';
-import { castTerm } from '../common/cast.ts';
+import { castTerm } from '../servers/casts.ts';
 import type { ClusterNews } from './calls.ts';
 import type { ClusterStatus } from './status.ts';
 import type { BucketView } from './view.ts';

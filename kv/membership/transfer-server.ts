@@ -7,7 +7,7 @@ import { TermWriter } from '../../runtime/internal.ts';
 import { ZERO } from '../paxos/ballot.ts';
 import type { Key } from '../paxos/messages.ts';
 import type { Progress } from '../paxos/transfer.ts';
-import { isCount, isBoolean, isString, listOf, orNull, union, type Shape } from '../common/shape.ts';
+import { isCount, isBoolean, isString, listOf, orNull, union, type Shape } from '../servers/shape.ts';
 import { writeEntry } from '../storage/entry-fields.ts';
 import { writeBallot, writeCount } from '../storage/fields.ts';
 import type { Replica } from '../storage/replica.ts';

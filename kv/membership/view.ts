@@ -1,7 +1,7 @@
 /** The view of the cluster that the cluster service sends to the processes of a bucket on its node. */
 import type { Config, Member } from '../paxos/messages.ts';
 import { memberIndexOf } from '../paxos/quorum.ts';
-import { isCount, isBoolean, isString, listOf, object, optional, orNull, union, type Shape } from '../common/shape.ts';
+import { isCount, isBoolean, isString, listOf, object, optional, orNull, union, type Shape } from '../servers/shape.ts';
 import { describeConditions } from './log-messages.ts';
 import { isConfig, isMember } from './messages.ts';
 import { memberOf } from './roster.ts';

@@ -17,12 +17,12 @@ import {
 import { DOWN, innerOf, nameAtom, reserveNames, runProcess, tuple2, type PlainError } from '../../runtime/internal.ts';
 import { StartError, Supervisor, type SupervisorInit } from '../../supervisors/index.ts';
 import { Bucket, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import { LOCK_BUCKET } from '../coordination/service/messages.ts';
-import { ExternalService, type ExternalOptions } from './external/service.ts';
+import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
+import { ExternalService, type ExternalOptions } from './instances/service.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
 import type { CheckedClusterOptions } from '../membership/options.ts';
-import { CLUSTER, START_WATCH } from '../common/cast.ts';
-import { markInternal } from '../common/processes.ts';
+import { CLUSTER, START_WATCH } from '../servers/casts.ts';
+import { markInternal } from '../servers/processes.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import { replicaClosed } from '../storage/replica.ts';
 import { POLL_MS, settlesInTime } from '../storage/timeout.ts';

@@ -11,8 +11,8 @@ import {
   type LogLine,
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
-import { LOCK_BUCKET } from '../coordination/service/messages.ts';
-import { changeRedisServers } from './external/redis-servers.ts';
+import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
+import { changeRedisServers } from './instances/redis-servers.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
@@ -21,8 +21,8 @@ import { checkClusterOptions, type ClusterOptions } from '../membership/options.
 import { isDialable } from '../membership/peer-names.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
-import { asListener, markInternal } from '../common/processes.ts';
-import { CLUSTER } from '../common/cast.ts';
+import { asListener, markInternal } from '../servers/processes.ts';
+import { CLUSTER } from '../servers/casts.ts';
 import { readLeaseMs, startNames } from './coordination.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 import { nodeError } from './error-messages.ts';

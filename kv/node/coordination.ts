@@ -3,17 +3,17 @@ import type { Pid, Self } from '../../runtime/index.ts';
 import { innerOf, invalidArgument, onAbort, runProcess, type Scheduler } from '../../runtime/internal.ts';
 import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
 import { PaxosRegisters } from '../backends/paxos.ts';
-import { hostDefinedActors } from '../coordination/actors/actors.ts';
+import { hostDefinedActors } from '../actors/actors.ts';
 import { installGlobalNames } from '../coordination/global-names.ts';
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/lease.ts';
-import { callService } from '../coordination/service/client.ts';
-import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/service/messages.ts';
-import { LockServer } from '../coordination/service/server.ts';
+import { callService } from '../coordination/lock-server/client.ts';
+import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/lock-server/messages.ts';
+import { LockServer } from '../coordination/lock-server/server.ts';
 import { NAMES_SERVER } from '../coordination/singletons/messages.ts';
 import { NamesServer } from '../coordination/singletons/names-server.ts';
-import { externalStores } from './external/store.ts';
+import { externalStores } from './instances/store.ts';
 import { asStoreError } from '../errors.ts';
-import { markInternal } from '../common/processes.ts';
+import { markInternal } from '../servers/processes.ts';
 import { incarnationAt } from './incarnation.ts';
 
 export interface LockSettings {

@@ -5,9 +5,9 @@ import type { Env, Self } from '../../runtime/index.ts';
 import { addressInName, hostOf, invalidArgument, nameOfAddress, stringOf } from '../../runtime/internal.ts';
 import { peerNames } from '../membership/peer-names.ts';
 import { RETRY_MS } from '../bucket/operations/run-request.ts';
-import { pause, within } from '../common/waiting.ts';
-import { castTo, CLUSTER } from '../common/cast.ts';
-import { markInternal, runInHelper } from '../common/processes.ts';
+import { pause, within } from '../waiting.ts';
+import { castTo, CLUSTER } from '../servers/casts.ts';
+import { markInternal, runInHelper } from '../servers/processes.ts';
 import type { Log } from './log-messages.ts';
 
 /**

@@ -15,10 +15,10 @@ import {
   type InitResult,
 } from '../../supervisors/index.ts';
 import { Bucket } from '../bucket/bucket.ts';
-import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
 import { ClusterServer, type ClusterArgs } from '../membership/cluster-server.ts';
-import { CLUSTER, STOPPING } from '../common/cast.ts';
-import { markInternal } from '../common/processes.ts';
+import { CLUSTER, STOPPING } from '../servers/casts.ts';
+import { markInternal } from '../servers/processes.ts';
 import { leave, untilUnlocked } from './cluster-tree.ts';
 import { drainLocks, lockServerSpec } from './coordination.ts';
 

@@ -1,7 +1,7 @@
 /** The HTTP server for the health probes of an orchestrator and the scrapes of Prometheus. */
 import type { Server, ServerResponse } from 'node:http';
 import { listenWhenFree, realEnv } from '../../runtime/internal.ts';
-import { createBoundedServer, listenHttp } from '../common/http.ts';
+import { createBoundedServer, listenHttp } from './http.ts';
 import type { Health } from './health.ts';
 
 /** The address of the HTTP server for health probes and metrics. */

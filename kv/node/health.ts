@@ -4,7 +4,7 @@
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
-import { proposerName } from '../common/bucket-names.ts';
+import { proposerName } from '../bucket/names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
 

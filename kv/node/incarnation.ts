@@ -6,7 +6,7 @@ import { readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hostOf, isLoopback, placeholderPid, realEnv, type Scheduler } from '../../runtime/internal.ts';
 import type { Incarnation } from '../coordination/leases/lease.ts';
-import { isCount, isString, object, orNull } from '../common/shape.ts';
+import { isCount, isString, object, orNull } from '../servers/shape.ts';
 import { memberIdAt } from '../storage/replica.ts';
 
 interface Description {

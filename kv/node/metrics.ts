@@ -5,7 +5,7 @@ import { CallError } from '../../supervisors/index.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { proposerName } from '../common/bucket-names.ts';
+import { proposerName } from '../bucket/names.ts';
 import { UNREADY_MS } from './store-manager.ts';
 
 /** The metrics of one bucket on this node. */

@@ -11,7 +11,7 @@ import {
   stderrLogger,
 } from '../../runtime/internal.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
-import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
 import { peerName } from '../membership/peer-names.ts';
 import { DEFAULT_BUCKET } from '../bucket/operations/kv-options.ts';

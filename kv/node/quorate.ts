@@ -29,13 +29,13 @@ import {
 } from '../../runtime/internal.ts';
 import { holdErrors } from '../../supervisors/application/shutdown.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
-import { LOCK_BUCKET } from '../coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { DashboardService } from './dashboard/service.ts';
-import type { DashboardOptions, Dashboard } from './dashboard/server.ts';
+import { DashboardService } from '../tools/dashboard/service.ts';
+import type { DashboardOptions, Dashboard } from '../tools/dashboard/server.ts';
 import { ANCHOR, runAnchor } from '../bucket/operations/lifetime.ts';
 import type { WaitOptions } from '../bucket/operations/kv-options.ts';
-import { asListener } from '../common/processes.ts';
+import { asListener } from '../servers/processes.ts';
 import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
 import { GLOBAL_NAMES_ENTRY, startNames } from './coordination.ts';

@@ -24,9 +24,9 @@ import {
 } from '../../runtime/internal.ts';
 import { EXTERNAL_MODE } from '../bucket/external.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { standInName } from '../common/bucket-names.ts';
-import { STOPPING } from '../common/cast.ts';
-import { markInternal } from '../common/processes.ts';
+import { standInName } from '../bucket/names.ts';
+import { STOPPING } from '../servers/casts.ts';
+import { markInternal } from '../servers/processes.ts';
 import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
 import { drainLocks } from './coordination.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';

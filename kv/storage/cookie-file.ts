@@ -7,7 +7,7 @@ import { link, lstat, open, readlink, rm, writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, sep } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
 import { realEnv } from '../../runtime/internal.ts';
-import { randomId } from '../common/random-id.ts';
+import { randomId } from '../random-id.ts';
 import { storageError, unusable } from './error-messages.ts';
 
 export const COOKIE_FILE = 'cookie';

@@ -15,7 +15,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
 import { io, isFileAt, onAbort, realEnv, sleep } from '../../runtime/internal.ts';
-import { randomId } from '../common/random-id.ts';
+import { randomId } from '../random-id.ts';
 
 const PREFIX = 'lock-';
 /** Only such files are removed, because the application may keep its own files in the directory. */

@@ -6,7 +6,7 @@ import type { Env } from '../../runtime/index.ts';
 import type { Scheduler } from '../../runtime/internal.ts';
 import type { StateError } from '../errors.ts';
 import type { MemberId, NodeName } from '../paxos/messages.ts';
-import { randomId } from '../common/random-id.ts';
+import { randomId } from '../random-id.ts';
 import { DataDirectory, resetCommand } from './data-directory.ts';
 import { storageError, unusable } from './error-messages.ts';
 import type { TableFiles } from './files.ts';

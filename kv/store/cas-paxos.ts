@@ -29,10 +29,10 @@ import { newestChange, type Expected, type Written } from '../paxos/change.ts';
 import type { Cell, FencingRecord, Key, Lifetime } from '../paxos/messages.ts';
 import { plainStyle, type Done } from '../bucket/operations/results.ts';
 import { traceOperation, runOnLocalProposer, runRequest } from '../bucket/operations/run-request.ts';
-import { refuseNoNode } from '../common/scheduler.ts';
-import { pause } from '../common/waiting.ts';
+import { refuseNoNode } from '../calls/scheduler.ts';
+import { pause } from '../waiting.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { KeyTurn } from '../common/key-queue.ts';
+import { KeyTurn } from '../calls/key-queue.ts';
 
 /** Computes the result of `CASPaxos.changeQuery` from the new value, which is null if the key does not exist. */
 export type QueryFunction<T, R> = (value: T | null) => R;

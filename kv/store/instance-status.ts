@@ -6,8 +6,8 @@ import { readStatusOptions, type StatusOptions } from '../bucket/operations/kv-o
 import { asFailed, type Failed, type Refused } from '../bucket/operations/results.ts';
 import { entryStatus, type InstanceStatus } from './roles/roles.ts';
 import { refuseUnanswered } from '../bucket/operations/run-request.ts';
-import { refuseNoNode } from '../common/scheduler.ts';
-import { within } from '../common/waiting.ts';
+import { refuseNoNode } from '../calls/scheduler.ts';
+import { within } from '../waiting.ts';
 
 /**
  * The state of a key on one member. `nil` means that the member holds no value, `accepted` that it has accepted one,

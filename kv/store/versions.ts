@@ -17,10 +17,10 @@ import { liveCell } from '../bucket/operations/lifetime.ts';
 import type { Key } from '../paxos/messages.ts';
 import { plainStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
-import { currentScheduler, refuseNoNode } from '../common/scheduler.ts';
-import { isCount, listOf, object, optional, type Shape } from '../common/shape.ts';
+import { currentScheduler, refuseNoNode } from '../calls/scheduler.ts';
+import { isCount, listOf, object, optional, type Shape } from '../servers/shape.ts';
 import { ThreadCache } from './thread-cache.ts';
-import { KeyTurn } from '../common/key-queue.ts';
+import { KeyTurn } from '../calls/key-queue.ts';
 
 /** A version of a key. */
 export interface Version<T = unknown> {

@@ -1,7 +1,7 @@
 /**
  * Provides the library's modules when a bundler has inlined them, in which case worker threads have no files to load.
  * Bundlers resolve the `module` condition in package.json, which Node.js ignores. It selects a build in which
- * test/tooling/bundle.ts has replaced this file.
+ * scripts/bundle.ts has replaced this file.
  */
 export interface Bundled {
   /** Loaders for the modules that are referenced by URL, keyed by their path in the package. */

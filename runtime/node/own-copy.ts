@@ -11,7 +11,7 @@ import { isRequired } from '../required.ts';
 import { bundled } from './bundled.ts';
 import { registerTsx } from './tsx.ts';
 
-/** Matches the URLs of this library's modules in the published package (see test/tooling/bundle.ts). */
+/** Matches the URLs of this library's modules in the published package (see scripts/bundle.ts). */
 const IN_PACKAGE = /^(?:quorate:\/|.*\/dist\/package\/)(.+)$/;
 
 /** Like `import(url)`, but loads this library's own modules in the same way as the running copy was loaded. */

@@ -33,7 +33,7 @@ export async function loadWorkers(): Promise<OpenWorkers> {
     const code = await bundled.loadThreadCode();
     return (options) => new BundledWorkers(code.default, options);
   }
-  // Modules have `quorate:` URLs when the package is bundled (see test/tooling/bundle.ts).
+  // Modules have `quorate:` URLs when the package is bundled (see scripts/bundle.ts).
   if (import.meta.url.startsWith('quorate:')) {
     throw runtimeError('bundled_without_threads', {});
   }

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { POSTGRES_SCHEMA } from '../../kv/backends/postgres/sql.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { recordMessages } from './messages.ts';
 import { encodeRedisEntry, recordStoredData } from './stored.ts';
 

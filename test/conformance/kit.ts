@@ -9,7 +9,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { appliesTo, type Placement } from './signals/placements.ts';
 import type { Scenario } from './signals/scenario.ts';
 import type { SupervisorsScenario } from './supervisors/runner.ts';

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { isAlive } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { Journal, PROGRAM } from './journal.ts';
 
 const PM2 = join(repositoryRoot, 'node_modules', 'pm2', 'bin', 'pm2');

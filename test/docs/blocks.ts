@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageRoot } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 const PROGRAM_TIMEOUT_MS = 60_000;
 const TYPESCRIPT_FILE = 'app.mts';

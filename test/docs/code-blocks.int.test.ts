@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test, type TestContext } from 'node:test';
 import { parse } from 'yaml';
-import type { ClusterResponse, CoordinationResponse } from '../../kv/node/dashboard/api-types.ts';
+import type { ClusterResponse, CoordinationResponse } from '../../kv/tools/dashboard/api-types.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
-import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
+import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 import {
   checkCommands,
   findBlocks,

@@ -11,7 +11,7 @@ import { packageRoot } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 type Environment = Readonly<Record<string, string>>;
 

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
+import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 import { findBlocks } from './blocks.ts';
 
 /** The directories whose `index.ts` is an entry point of the package. */

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { hasElixir } from '../kit/elixir.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { findBlocks, withProgram } from './blocks.ts';
 
 test('the Elixir script of the guide prints what its comments say', async (t) => {

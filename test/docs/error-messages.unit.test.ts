@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
-import { EXTERNAL_ERRORS } from '../../kv/node/external/error-messages.ts';
+import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
-import { EXTERNAL_ERRORS } from '../../kv/node/external/error-messages.ts';
+import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { HEALTH_REASONS, NODE_LOG } from '../../kv/node/log-messages.ts';
@@ -12,7 +12,7 @@ import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
 import type { ErrorTable } from '../../runtime/errors.ts';
 import { RUNTIME_LOG } from '../../runtime/log-messages.ts';
 import { OTP_ERRORS } from '../../supervisors/error-messages.ts';
-import { readRepositoryTexts } from '../tooling/repository.ts';
+import { readRepositoryTexts } from '../../scripts/repository.ts';
 
 const TABLES: readonly ErrorTable[] = [
   RUNTIME_ERRORS,

@@ -14,7 +14,7 @@ import { exampleProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { Machine, type RunningCommand } from '../kv/tools/cli/machine.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 const start = (machine: Machine, name: string): RunningCommand => machine.start([], exampleProgram(name));
 
@@ -233,7 +233,7 @@ test('npm run example lists exactly the examples that exist', () => {
     entryFiles.some((file) => existsSync(join(directory, name, file))),
   );
   const run = (...args: string[]): ReturnType<typeof spawnSync> =>
-    spawnSync(process.execPath, [join(repositoryRoot, 'dist/test/tooling/example.js'), ...args], { encoding: 'utf8' });
+    spawnSync(process.execPath, [join(repositoryRoot, 'dist/scripts/example.js'), ...args], { encoding: 'utf8' });
   const listed = Array.from(String(run().stdout).matchAll(/^([\w-]+) +[A-Z].*\.$/gm), ([, name]) => name);
   assert.deepEqual(listed.sort(), programs.sort());
   const { status, stderr } = run('nothing');

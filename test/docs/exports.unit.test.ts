@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { assertSnapshot } from '../kit/snapshot.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 interface Manifest {
   readonly exports: Readonly<Record<string, string | { readonly default: { readonly default: string } }>>;

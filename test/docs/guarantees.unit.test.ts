@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { parseOptions } from '../faults/options.ts';
 import { readOptions } from '../sim/cli/options.ts';
 import { findScenarios } from '../sim/scenarios.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 /** Throws if the command does not exist or would reject its arguments. */
 function assertCommand(command: string): void {

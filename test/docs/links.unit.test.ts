@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
+import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 import { withoutBlocks } from './blocks.ts';
 
 /** The anchors that GitHub generates for the headings of a page. */

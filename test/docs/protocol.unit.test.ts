@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
+import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 
 const text = readFileSync(join(repositoryRoot, 'kv', 'paxos', 'PROTOCOL.md'), 'utf8');
 

@@ -9,7 +9,7 @@ import { assertQuorateOptions } from '../../kv/node/quorate-options.ts';
 import { withEnvironment } from '../../kv/node/settings.ts';
 import { usage } from '../../kv/tools/cli/usage.ts';
 import type { QuorateError } from '../../runtime/index.ts';
-import { readRepositoryTexts, repositoryRoot } from '../tooling/repository.ts';
+import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
 const sorted = (names: Iterable<string>): string[] => [...new Set(names)].sort();

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Machine } from '../kv/tools/cli/machine.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { findBlocks, expectedLines } from './blocks.ts';
 
 const README = join(repositoryRoot, 'examples', 'shell', 'README.md');

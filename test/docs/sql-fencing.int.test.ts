@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { createLockCluster, hold, startThree, type LockProgram } from '../kv/kit/lock-programs.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 import { findBlocks } from './blocks.ts';
 
 /** `$1` is the token, `$2` the id of the row, and `$3` the new number of apples. */

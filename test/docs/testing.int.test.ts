@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { packageRoot } from '../kit/package.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 const VITEST = join(repositoryRoot, 'node_modules', 'vitest', 'vitest.mjs');
 const RUNNERS: Readonly<Record<string, readonly string[]>> = {

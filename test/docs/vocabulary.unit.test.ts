@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 function read(path: string): string {
   return readFileSync(join(repositoryRoot, path), 'utf8');

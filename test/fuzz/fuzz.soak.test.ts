@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { StoreServer } from '../../kv/common/store-server.ts';
+import { StoreServer } from '../../kv/servers/store-server.ts';
 import { readEntry } from '../../kv/storage/entry-fields.ts';
 import { FieldReader, readBallot, readCount } from '../../kv/storage/fields.ts';
 import { times } from '../kit/soak.ts';

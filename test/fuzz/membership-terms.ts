@@ -4,7 +4,7 @@ import { nextConfig } from '../../kv/membership/config.ts';
 import { peerTerm, type NodeStatus, type PeerMessage } from '../../kv/membership/messages.ts';
 import type { ClusterRequest } from '../../kv/membership/state.ts';
 import type { TransferQuery } from '../../kv/membership/transfer-server.ts';
-import { castTerm } from '../../kv/common/cast.ts';
+import { castTerm } from '../../kv/servers/casts.ts';
 import type { ClusterConfig } from '../../kv/storage/hard-state.ts';
 import { canonicalKey } from '../../runtime/codec/canonical.ts';
 import { atom, tuple, type Pid } from '../../runtime/index.ts';

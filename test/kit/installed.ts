@@ -5,10 +5,10 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { forNpm } from '../tooling/environment.ts';
+import { forNpm } from '../../scripts/environment.ts';
 import { stagedPackage } from './package.ts';
-import { pack, stageRepository } from '../tooling/package-check.ts';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { pack, stageRepository } from '../../scripts/package-check.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 /** The Next.js packages, which are too large to be dependencies of this repository. */
 export const NEXT: readonly string[] = ['next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];

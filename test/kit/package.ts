@@ -3,7 +3,7 @@
  * which halves the startup time of these programs. A partial run uses the repository itself.
  */
 import { join } from 'node:path';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 /** The directory of the bundled package, or undefined in a partial run. */
 export const stagedPackage: string | undefined = process.env['TESTS_PACKAGE'];

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 /** Compares `text` with `test/snapshots/NAME.txt`. With `UPDATE_SNAPSHOTS=1`, it rewrites the file instead. */
 export function assertSnapshot(name: string, text: string): void {

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { repositoryRoot } from '../tooling/repository.ts';
+import { repositoryRoot } from '../../scripts/repository.ts';
 
 const IMPORT = `import { locks } from '${join(repositoryRoot, 'dist', 'kv', 'index.js')}';`;
 const PROGRAM = `${IMPORT}

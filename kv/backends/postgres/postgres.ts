@@ -4,7 +4,7 @@ import { plainText } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
 import { unwrapChecked, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
-import { KeyTurn } from '../../common/key-queue.ts';
+import { KeyTurn } from '../../calls/key-queue.ts';
 import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
 import { postgresError, postgresStoreError } from './error-messages.ts';
 import {

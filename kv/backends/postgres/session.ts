@@ -10,8 +10,8 @@
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { afterTurn, refuseNextTurn } from '../../../runtime/internal.ts';
 import { KeyMap } from '../../key-map.ts';
-import { randomId } from '../../common/random-id.ts';
-import { pause, within } from '../../common/waiting.ts';
+import { randomId } from '../../random-id.ts';
+import { pause, within } from '../../waiting.ts';
 import type { BackendHost } from '../backend.ts';
 import { postgresError, postgresStoreError } from './error-messages.ts';
 import type { RegisterKey } from '../registers.ts';

@@ -11,7 +11,7 @@ import { reasonOf } from '../../../runtime/internal.ts';
 import { stepAcceptor, type AcceptorEffect } from '../../paxos/acceptor.ts';
 import { withdrawObservations } from '../../paxos/lifetimes.ts';
 import type { Ballot, Config, Key, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
-import { TimeSlicer } from '../../common/time-slicing.ts';
+import { TimeSlicer } from '../../servers/time-slicing.ts';
 import { assertStorable } from '../../storage/storable.ts';
 import type { Storage } from '../../storage/storage.ts';
 import type { StoredAcceptor, Table } from '../../storage/table.ts';

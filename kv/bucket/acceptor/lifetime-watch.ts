@@ -15,7 +15,7 @@ import {
   type TimerHandle,
 } from '../../../runtime/index.ts';
 import { nameAtom, SteadyMap } from '../../../runtime/internal.ts';
-import type { TimeSlicer } from '../../common/time-slicing.ts';
+import type { TimeSlicer } from '../../servers/time-slicing.ts';
 import { KeyMap } from '../../key-map.ts';
 import { isName } from '../../key.ts';
 import type { Acceptor, AcceptorEffect } from '../../paxos/acceptor.ts';

@@ -5,7 +5,7 @@
  */
 import { innerOf, FifoSet, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import type { Atom, Self } from '../../../runtime/index.ts';
-import { awaitDrain } from '../../common/waiting.ts';
+import { awaitDrain } from '../../waiting.ts';
 import type { RequestBatch } from '../wire.ts';
 
 /** The acceptor's process sends `{ RESUME, Node }` to itself when the requests of that node may continue. */

@@ -23,7 +23,7 @@ import {
   writeCell,
   writeText,
 } from '../../storage/fields.ts';
-import type { Selects } from '../../common/selector.ts';
+import type { Selects } from '../../selector.ts';
 import { assertHeld } from '../../storage/storable.ts';
 
 const LEARNED: Atom = nameAtom('$learned');

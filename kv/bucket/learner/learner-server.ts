@@ -13,12 +13,12 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { isCount, isPid, union, type Shape } from '../../common/shape.ts';
-import { StoreServer } from '../../common/store-server.ts';
+import { isCount, isPid, union, type Shape } from '../../servers/shape.ts';
+import { StoreServer } from '../../servers/store-server.ts';
 import { isExternal } from '../external.ts';
 import { isAckTerm, learnedTerm, sharedLearnedTerm } from './feed-messages.ts';
 import { Feed, Learner, type FeedEntry } from './learner.ts';
-import { isSelector, type Selector } from '../../common/selector.ts';
+import { isSelector, type Selector } from '../../selector.ts';
 import { registerComponent, type BucketContext } from '../context.ts';
 
 /** The state of a learner, as it reports it to a watcher. */

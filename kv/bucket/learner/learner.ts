@@ -16,7 +16,7 @@ import { valueBytes } from '../../key.ts';
 import { isLower, sameBallot, ZERO } from '../../paxos/ballot.ts';
 import { historyOf, newestChange } from '../../paxos/change.ts';
 import type { Ballot, Cell, Key, RegisterRequest } from '../../paxos/messages.ts';
-import { PrefixIndex, selectsOf, type Selector, type Selects } from '../../common/selector.ts';
+import { PrefixIndex, selectsOf, type Selector, type Selects } from '../../selector.ts';
 import { SendQueues, type Drained } from './send-queues.ts';
 
 /** The reason why a watch may have missed changes. */

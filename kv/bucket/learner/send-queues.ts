@@ -5,7 +5,7 @@
  */
 import type { Atom, Env } from '../../../runtime/index.ts';
 import { FifoSet } from '../../../runtime/internal.ts';
-import { awaitDrain } from '../../common/waiting.ts';
+import { awaitDrain } from '../../waiting.ts';
 
 /** The budget between two pauses: for this node, for another node, and for a connection that does not drain. */
 const BUDGET_BYTES = { local: 4 << 20, remote: 1 << 20, full: 1 << 15 };

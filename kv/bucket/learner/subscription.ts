@@ -6,10 +6,10 @@ import { isBucketRunning } from '../client.ts';
 import { isLearnedTerm } from './feed-messages.ts';
 import { LearnerServer, type LearnerStatus } from './learner-server.ts';
 import { ProposerServer, queryReadiness } from '../proposer/proposer-server.ts';
-import type { Selector } from '../../common/selector.ts';
+import type { Selector } from '../../selector.ts';
 import { noBucket } from '../../errors.ts';
-import { learnerName, proposerName } from '../../common/bucket-names.ts';
-import { markInternal } from '../../common/processes.ts';
+import { learnerName, proposerName } from '../names.ts';
+import { markInternal } from '../../servers/processes.ts';
 
 const CALL_TIMEOUT_MS = 1000;
 

@@ -3,7 +3,7 @@ import { describeValue } from '../../../runtime/internal.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeKey, encodeKey, invalid, type Checked } from '../../key.ts';
 import type { FencingRecord } from '../../paxos/messages.ts';
-import { isCount } from '../../common/shape.ts';
+import { isCount } from '../../servers/shape.ts';
 
 /** The state of a lock as its holder sees it. */
 export type HoldState =

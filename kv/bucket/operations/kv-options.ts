@@ -3,7 +3,7 @@ import { isAtom, isPid, type Atom, type Pid, type Self } from '../../../runtime/
 import { currentEnv, unwrapSelf } from '../../../runtime/internal.ts';
 import { unwrapChecked, encodeKey, invalid, isName, type Checked } from '../../key.ts';
 import type { FencingRecord, Key } from '../../paxos/messages.ts';
-import { acceptorName } from '../../common/bucket-names.ts';
+import { acceptorName } from '../names.ts';
 import {
   ANY,
   BOOLEAN,
@@ -15,8 +15,8 @@ import {
   SIGNAL,
   type OptionRule,
   type OptionRules,
-} from '../../common/options.ts';
-import { createPrefix, type Selector } from '../../common/selector.ts';
+} from '../../calls/options.ts';
+import { createPrefix, type Selector } from '../../selector.ts';
 import { lockLostError, readHolding, type UnderLock } from './holding.ts';
 
 /** The options that the reads and writes of `PaxosKV` have in common. */

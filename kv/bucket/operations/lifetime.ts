@@ -3,7 +3,7 @@ import { isPid, type Atom, type Pid, type Self } from '../../../runtime/index.ts
 import { findScheduler, GEN_CALL, nameAtom, currentEnv, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { GenServer } from '../../../supervisors/index.ts';
 import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
-import { markInternal, tryCall } from '../../common/processes.ts';
+import { markInternal, tryCall } from '../../servers/processes.ts';
 import type { CheckedWriteOptions, CommonOptions } from './kv-options.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
 import { plainStyle, type ResultStyle } from './results.ts';

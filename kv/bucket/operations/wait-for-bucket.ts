@@ -5,13 +5,13 @@ import { isBucketRunning } from '../client.ts';
 import { queryReadiness } from '../proposer/proposer-server.ts';
 import type { OperationRequest } from '../requests.ts';
 import { aborted, stopped, StoreError } from '../../errors.ts';
-import { CLUSTER } from '../../common/cast.ts';
+import { CLUSTER } from '../../servers/casts.ts';
 import { PROBE_KEY } from '../../storage/storable.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
 import type { ResultStyle } from './results.ts';
 import { traceOperation, RETRY_MS, runRequest } from './run-request.ts';
-import { refuseNoNode } from '../../common/scheduler.ts';
-import { pause, within } from '../../common/waiting.ts';
+import { refuseNoNode } from '../../calls/scheduler.ts';
+import { pause, within } from '../../waiting.ts';
 
 /** The timeout of the first probe read. It doubles after each failure, so that a probe can succeed over a slow link. */
 const PROBE_MS = 500;

@@ -2,7 +2,7 @@
 import type { Env, Self, TimerHandle } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
 import type { Config, Purge, RegisterRequest } from '../../paxos/messages.ts';
-import { acceptorName } from '../../common/bucket-names.ts';
+import { acceptorName } from '../names.ts';
 import type { Needs } from '../context.ts';
 import {
   createNonce,

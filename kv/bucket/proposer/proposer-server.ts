@@ -11,12 +11,12 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { proposerName } from '../../common/bucket-names.ts';
-import { tryCall } from '../../common/processes.ts';
+import { proposerName } from '../names.ts';
+import { tryCall } from '../../servers/processes.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
-import { handleOrDrop } from '../../common/cast.ts';
-import { union, type Shape } from '../../common/shape.ts';
-import { StoreServer } from '../../common/store-server.ts';
+import { handleOrDrop } from '../../servers/casts.ts';
+import { union, type Shape } from '../../servers/shape.ts';
+import { StoreServer } from '../../servers/store-server.ts';
 import { ViewSubscription } from '../view-subscription.ts';
 import { unregisterLocalBucket, registerLocalBucket, registerComponent, type BucketContext } from '../context.ts';
 import { isCancelTerm, isRunTerm } from '../requests.ts';

@@ -3,13 +3,13 @@ import { abortWith, onAbort, runningScheduler, type Scheduler } from '../../../r
 import { stateOfHolder } from '../../../supervisors/start/start.ts';
 import { KEEP, prefixOf } from '../../backends/registers.ts';
 import { aborted, StoreError } from '../../errors.ts';
-import { currentScheduler, refuseNoNode } from '../../common/scheduler.ts';
+import { currentScheduler, refuseNoNode } from '../../calls/scheduler.ts';
 import { assertArgument, coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
-import { isServiceExpected, noServiceError } from '../service/client.ts';
-import { registersAt } from '../service/remote-registers.ts';
-import { assertValidOptions, SIGNAL_ONLY } from '../../common/options.ts';
+import { isServiceExpected, noServiceError } from '../lock-server/client.ts';
+import { registersAt } from '../remote-registers.ts';
+import { assertValidOptions, SIGNAL_ONLY } from '../../calls/options.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { assertName, readPlan, type ScheduleOptions } from './options.ts';

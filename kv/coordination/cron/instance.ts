@@ -4,13 +4,13 @@
  */
 import { Exit, hasCode, isDown, type Ref, type Self } from '../../../runtime/index.ts';
 import { equalTerms, innerOf, onAbort, samePid, type Scheduler } from '../../../runtime/internal.ts';
-import { asListener, markInternal } from '../../common/processes.ts';
-import { STOPPING } from '../../common/cast.ts';
-import { pause } from '../../common/waiting.ts';
+import { asListener, markInternal } from '../../servers/processes.ts';
+import { STOPPING } from '../../servers/casts.ts';
+import { pause } from '../../waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import { ignoreStoreError } from '../retry.ts';
-import { isServiceExpected } from '../service/client.ts';
+import { isServiceExpected } from '../lock-server/client.ts';
 import { declareDead, describeExit, runJob, type Job, type RunControl } from './job.ts';
 import {
   advance,

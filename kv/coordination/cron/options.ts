@@ -1,5 +1,5 @@
 /** The arguments of `cron`, and their validation. */
-import { assertValidOptions, oneOf, SIGNAL, type OptionRules } from '../../common/options.ts';
+import { assertValidOptions, oneOf, SIGNAL, type OptionRules } from '../../calls/options.ts';
 import { coordinationError, invalidArgument } from '../error-messages.ts';
 import type { Plan } from './record.ts';
 import { dateOf, findSyntaxError, tickAfter } from './ticks.ts';

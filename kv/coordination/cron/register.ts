@@ -2,10 +2,10 @@
 import { isPid } from '../../../runtime/index.ts';
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { KEEP, registerKey, type RegisterKey, type Versioned } from '../../backends/registers.ts';
-import { isCount, isBoolean, isString, listOf, object, orNull, type Shape } from '../../common/shape.ts';
+import { isCount, isBoolean, isString, listOf, object, orNull, type Shape } from '../../servers/shape.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
-import { registersAt } from '../service/remote-registers.ts';
+import { registersAt } from '../remote-registers.ts';
 import { CHOICES, isDelay, isInterval } from './options.ts';
 import { hasTick, LATE_MS, OUTCOMES, RUNNING_MAX, runOf, tickOf, type Plan, type ScheduleRecord } from './record.ts';
 import { findSyntaxError, tickAfter } from './ticks.ts';

@@ -11,7 +11,7 @@ import {
   type Versioned,
 } from '../../backends/registers.ts';
 import { asStoreError } from '../../errors.ts';
-import { pause } from '../../common/waiting.ts';
+import { pause } from '../../waiting.ts';
 import { isLeaseRecord, LEASE_PREFIX, leaseKey, type Incarnation, type LeaseId, type LeaseRecord } from './lease.ts';
 
 /** A `suspected` lease is still live, but its node is disconnected or has missed a renewal. */

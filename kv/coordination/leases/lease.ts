@@ -4,7 +4,7 @@
  */
 import { isPid, type Env, type Pid } from '../../../runtime/index.ts';
 import { prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
-import { isCount, object } from '../../common/shape.ts';
+import { isCount, object } from '../../servers/shape.ts';
 
 export type LeaseId = string;
 

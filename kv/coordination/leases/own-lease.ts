@@ -4,8 +4,8 @@
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { KEEP, type ChangeResult, type RegisterChange, type Registers } from '../../backends/registers.ts';
 import { asStoreError, StoreError } from '../../errors.ts';
-import { randomId } from '../../common/random-id.ts';
-import { pause } from '../../common/waiting.ts';
+import { randomId } from '../../random-id.ts';
+import { pause } from '../../waiting.ts';
 import { Deadline, leaseKey, type LeaseId, type LeaseRecord, type LeaseTimes } from './lease.ts';
 
 export interface LeaseOwner {

@@ -3,9 +3,9 @@ import type { Env, Self } from '../../../runtime/index.ts';
 import { describeValue, traceHooks, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
 import { noQuorum, type OutcomeOfFailure, type StoreError } from '../../errors.ts';
 import { coordinationError } from '../error-messages.ts';
-import { clientAt, type ClientEvent } from '../service/client.ts';
-import { fromSentError, LOCK_BUCKET, LOCK_SERVER, type LockRequest } from '../service/messages.ts';
-import { lockKey, type AcquireMode, type LockKind } from '../service/queue.ts';
+import { clientAt, type ClientEvent } from '../lock-server/client.ts';
+import { fromSentError, LOCK_BUCKET, LOCK_SERVER, type LockRequest } from '../lock-server/messages.ts';
+import { lockKey, type AcquireMode, type LockKind } from '../lock-server/queue.ts';
 import { hasFunctionHolds } from './function-holds.ts';
 import { LockHold, type Grant } from './hold.ts';
 

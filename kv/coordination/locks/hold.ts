@@ -3,11 +3,11 @@ import type { Env } from '../../../runtime/index.ts';
 import { describeValue } from '../../../runtime/internal.ts';
 import type { OutcomeOfFailure, StoreError } from '../../errors.ts';
 import { fenceKey, type FenceOptions, type HeldLock, type HoldState } from '../../store/fence.ts';
-import { asListener } from '../../common/processes.ts';
+import { asListener } from '../../servers/processes.ts';
 import { coordinationError } from '../error-messages.ts';
-import type { Channel, ClientEvent } from '../service/client.ts';
-import { fromSentError, type LossReason } from '../service/messages.ts';
-import type { ThreadLease } from '../service/thread-lease.ts';
+import type { Channel, ClientEvent } from '../lock-server/client.ts';
+import { fromSentError, type LossReason } from '../lock-server/messages.ts';
+import type { ThreadLease } from '../lock-server/thread-lease.ts';
 
 /** A granted lock, with its fencing `token` and a `signal` that aborts when the holder must stop. */
 export interface Hold extends HeldLock {

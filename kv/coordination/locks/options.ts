@@ -9,9 +9,9 @@ import {
   oneOf,
   SIGNAL,
   type OptionRules,
-} from '../../common/options.ts';
-import type { LockRequest } from '../service/messages.ts';
-import { SHARED } from '../service/queue.ts';
+} from '../../calls/options.ts';
+import type { LockRequest } from '../lock-server/messages.ts';
+import { SHARED } from '../lock-server/queue.ts';
 
 /** The options that all functions that wait for a lock have in common. */
 export interface WaitForLock {

@@ -4,8 +4,8 @@ import { nameAtom } from '../../../runtime/internal.ts';
 import { CallError, type ServerRef, type Shutdown } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { isBoolean, isString, isDuration, listOf, orNull, union, type Shape } from '../../common/shape.ts';
-import { lockKey } from '../service/queue.ts';
+import { isBoolean, isString, isDuration, listOf, orNull, union, type Shape } from '../../servers/shape.ts';
+import { lockKey } from '../lock-server/queue.ts';
 
 export const NAMES_SERVER: Atom = nameAtom('Paxtor.Names');
 

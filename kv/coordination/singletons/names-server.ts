@@ -9,10 +9,10 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../../supervisors/index.ts';
-import { STOPPING } from '../../common/cast.ts';
-import type { Shape } from '../../common/shape.ts';
-import { StoreServer } from '../../common/store-server.ts';
-import { isServiceExpected } from '../service/client.ts';
+import { STOPPING } from '../../servers/casts.ts';
+import type { Shape } from '../../servers/shape.ts';
+import { StoreServer } from '../../servers/store-server.ts';
+import { isServiceExpected } from '../lock-server/client.ts';
 import { classKey, isNamesRequest, type Offer, type OfferRequest, type StartRequest } from './messages.ts';
 import { Rebalancer } from './rebalance.ts';
 import { spawnRunner } from './runner.ts';

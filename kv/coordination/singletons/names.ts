@@ -28,11 +28,11 @@ import type {
 import type { ArgsOf } from '../../../supervisors/server/gen-server-types.ts';
 import { sendInOrder, sendAs } from '../../../supervisors/start/names.ts';
 import type { RegisterKey } from '../../backends/registers.ts';
-import { invalidOption } from '../../common/options.ts';
+import { invalidOption } from '../../calls/options.ts';
 import { KeyMap } from '../../key-map.ts';
 import { unwrapChecked, invalid } from '../../key.ts';
-import { inCallerOrHelper } from '../../common/processes.ts';
-import { currentScheduler, refuseNoNode } from '../../common/scheduler.ts';
+import { inCallerOrHelper } from '../../servers/processes.ts';
+import { currentScheduler, refuseNoNode } from '../../calls/scheduler.ts';
 import type { Hold } from '../locks/hold.ts';
 import { log } from '../log-messages.ts';
 import { findSingleton, jobOf, lookUpSingleton, moveSingleton, type SingletonRef } from './find.ts';

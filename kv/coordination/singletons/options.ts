@@ -6,8 +6,8 @@ import {
   isPositive,
   POSITIVE_INTEGER,
   type OptionRules,
-} from '../../common/options.ts';
-import { isString } from '../../common/shape.ts';
+} from '../../calls/options.ts';
+import { isString } from '../../servers/shape.ts';
 import type { SingletonPlacement } from './placement.ts';
 
 /** The options of `Paxtor.name`. */

@@ -4,7 +4,7 @@ import { describeValue, innerOf, messageOf, nameAtom, tuple2, type Scheduler } f
 import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import type { StoreError } from '../../errors.ts';
 import { chooseByHash } from '../../hash.ts';
-import { runInHelper } from '../../common/processes.ts';
+import { runInHelper } from '../../servers/processes.ts';
 import { coordinationError } from '../error-messages.ts';
 import {
   askOrNull,

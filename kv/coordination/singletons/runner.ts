@@ -30,12 +30,12 @@ import { askToRetire, exitRetired, RETIRING, skipBacklog } from '../../../superv
 import { moduleOf } from '../../../supervisors/start/start-class.ts';
 import { endChild, startChildProcess } from '../../../supervisors/supervisor/start-child.ts';
 import { asStoreError } from '../../errors.ts';
-import { markInternal, sleepInProcess } from '../../common/processes.ts';
+import { markInternal, sleepInProcess } from '../../servers/processes.ts';
 import { acquire } from '../locks/acquire.ts';
 import type { Hold, LockHold } from '../locks/hold.ts';
 import { isLockLostReason, lockLostReason } from '../locks/process-lock.ts';
 import { log } from '../log-messages.ts';
-import { liveEntries } from '../service/client.ts';
+import { liveEntries } from '../lock-server/client.ts';
 import { AGAIN, ERROR, MOVE, OK, singletonKey, WHERE, type RunnerRole } from './messages.ts';
 import { chooseOtherNode, startRunnerOn } from './placement.ts';
 import { addRunning, type RunningSingleton } from './running.ts';

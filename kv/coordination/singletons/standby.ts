@@ -2,7 +2,7 @@
 import { isExit, type Self } from '../../../runtime/index.ts';
 import { innerOf, samePid } from '../../../runtime/internal.ts';
 import { endChild } from '../../../supervisors/supervisor/start-child.ts';
-import { markInternal, sleepInProcess } from '../../common/processes.ts';
+import { markInternal, sleepInProcess } from '../../servers/processes.ts';
 import { isHandoff, spawnRunner } from './runner.ts';
 import type { SingletonJob } from './spec.ts';
 

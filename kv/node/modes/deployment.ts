@@ -2,7 +2,7 @@
 import { createServer, type AddressInfo } from 'node:net';
 import type { NodeOptions } from '../../../runtime/index.ts';
 import { nameOfAddress, realEnv, type Address } from '../../../runtime/internal.ts';
-import { randomId } from '../../common/random-id.ts';
+import { randomId } from '../../random-id.ts';
 import type { StoreOptions } from '../cluster-tree.ts';
 import type { Finder } from '../discovery.ts';
 import type { NodeLogEvent } from '../log-messages.ts';

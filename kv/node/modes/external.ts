@@ -9,8 +9,8 @@ import {
   machineTag,
   runtimeError,
 } from '../../../runtime/internal.ts';
-import { externalError } from '../external/error-messages.ts';
-import type { BackendSettings } from '../external/service.ts';
+import { externalError } from '../../backends/buckets/error-messages.ts';
+import type { BackendSettings } from '../instances/service.ts';
 import { randomCookie } from '../../storage/cookie-file.ts';
 import { readLeaseMs } from '../coordination.ts';
 import type { QuorateOptions } from '../quorate-options.ts';

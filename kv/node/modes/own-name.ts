@@ -16,7 +16,7 @@ import {
   stringOf,
 } from '../../../runtime/internal.ts';
 import { DEFAULT_PORT } from '../../membership/peer-names.ts';
-import { within } from '../../common/waiting.ts';
+import { within } from '../../waiting.ts';
 import { preferIPv4, type Finder } from '../discovery.ts';
 import { nodeError } from '../error-messages.ts';
 

@@ -15,11 +15,11 @@ import {
   runningScheduler,
 } from '../../../runtime/internal.ts';
 import { Exit, type Self } from '../../../runtime/index.ts';
-import { createPrefix, type Selector } from '../../common/selector.ts';
+import { createPrefix, type Selector } from '../../selector.ts';
 import { StoreError } from '../../errors.ts';
 import { encodeKey, type Checked } from '../../key.ts';
 import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
-import { currentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from '../../bucket/learner/subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';

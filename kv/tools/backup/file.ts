@@ -10,7 +10,7 @@ import { syncDirectory } from '../../../runtime/internal.ts';
 import type { Env } from '../../../runtime/index.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import type { Key } from '../../paxos/messages.ts';
-import { isBoolean, isName, isString, listOf, object, orNull, type Shape } from '../../common/shape.ts';
+import { isBoolean, isName, isString, listOf, object, orNull, type Shape } from '../../servers/shape.ts';
 
 export interface BackupHeader {
   /** When the backup began, in ISO 8601 format. */

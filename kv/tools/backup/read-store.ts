@@ -2,17 +2,17 @@
 import { tuple } from '../../../runtime/index.ts';
 import { canonicalKey, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { streamCells } from '../../bucket/list-keys.ts';
-import { wakeupPrefix } from '../../coordination/actors/wakeups.ts';
+import { wakeupPrefix } from '../../actors/wakeups.ts';
 import { LEASE_PREFIX } from '../../coordination/leases/lease.ts';
-import { lockPrefix } from '../../coordination/service/queue.ts';
+import { lockPrefix } from '../../coordination/lock-server/queue.ts';
 import { VERSIONS } from '../../store/versions.ts';
 import type { CommonOptions } from '../../bucket/operations/kv-options.ts';
 import { liveCell } from '../../bucket/operations/lifetime.ts';
 import { refuseUnanswered, runRequest } from '../../bucket/operations/run-request.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import type { Cell, Key } from '../../paxos/messages.ts';
-import { currentScheduler } from '../../common/scheduler.ts';
-import { selectsOf, type Selector } from '../../common/selector.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
+import { selectsOf, type Selector } from '../../selector.ts';
 import type { BackupEntry } from './file.ts';
 
 /** The register that holds the checksum of the backup file while a restore is incomplete. */

@@ -4,15 +4,15 @@
  */
 import { termToText } from '../../../runtime/internal.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
-import { actorPrefix, nextDueMs, type StoredActor } from '../../coordination/actors/record.ts';
-import { wakeupPrefix } from '../../coordination/actors/wakeups.ts';
+import { actorPrefix, nextDueMs, type StoredActor } from '../../actors/record.ts';
+import { wakeupPrefix } from '../../actors/wakeups.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
 import { plainStyle, type Done } from '../../bucket/operations/results.ts';
 import { runRequest } from '../../bucket/operations/run-request.ts';
-import { currentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
 import { newestChange } from '../../paxos/change.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
 import type { Backup, BackupEntry } from './file.ts';

@@ -6,7 +6,7 @@ import { restoreBackup } from '../backup/restore.ts';
 import { StoreError } from '../../errors.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
-import { counted } from '../../common/list-names.ts';
+import { counted } from '../../membership/list-names.ts';
 import { statusAt } from './connection.ts';
 import type { BackupCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';

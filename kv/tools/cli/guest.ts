@@ -7,11 +7,11 @@ import { hasLocks, startClusterRoot, stopClusterRoot, type BucketSpec } from '..
 import { realEnv, runProcess, sleep } from '../../../runtime/internal.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
 import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
-import { LOCK_BUCKET } from '../../coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
 import { drainLocks } from '../../node/coordination.ts';
 import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
-import { castTo, CLUSTER } from '../../common/cast.ts';
-import { pause } from '../../common/waiting.ts';
+import { castTo, CLUSTER } from '../../servers/casts.ts';
+import { pause } from '../../waiting.ts';
 import { followHolder } from '../../storage/directory-lock.ts';
 import { connectToCluster, statusAt, type Connection } from './connection.ts';
 import { CommandError } from './exit-codes.ts';

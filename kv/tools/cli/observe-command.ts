@@ -3,9 +3,9 @@
  * node, and runs until it is interrupted.
  */
 import { hasCode } from '../../../runtime/index.ts';
-import type { NodeReport } from '../../node/dashboard/api-types.ts';
-import { Collector } from '../../node/dashboard/collector.ts';
-import { startDashboard } from '../../node/dashboard/server.ts';
+import type { NodeReport } from '../dashboard/api-types.ts';
+import { Collector } from '../dashboard/collector.ts';
+import { startDashboard } from '../dashboard/server.ts';
 import type { BucketSpec } from '../../node/cluster-tree.ts';
 import type { Connection } from './connection.ts';
 import type { ObserveCommand } from './commands.ts';

@@ -6,7 +6,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { hasCode, type Env } from '../../../runtime/index.ts';
-import { pause } from '../../common/waiting.ts';
+import { pause } from '../../waiting.ts';
 
 /**
  * A watchdog script, which runs in a separate session and reads the id of the child's process group from stdin. If

@@ -6,9 +6,9 @@ import { runningScheduler } from '../../../runtime/internal.ts';
 import { KEEP, registerKey, type Versioned } from '../../backends/registers.ts';
 import { coordinationError } from '../../coordination/error-messages.ts';
 import { retryUntilAvailable } from '../../coordination/retry.ts';
-import { registersAt } from '../../coordination/service/remote-registers.ts';
-import { randomId } from '../../common/random-id.ts';
-import { refuseNoNode } from '../../common/scheduler.ts';
+import { registersAt } from '../../coordination/remote-registers.ts';
+import { randomId } from '../../random-id.ts';
+import { refuseNoNode } from '../../calls/scheduler.ts';
 
 type Claim = readonly [tickMs: number, claimant: string];
 

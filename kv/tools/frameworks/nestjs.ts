@@ -2,7 +2,7 @@
 import { invalidArgument } from '../../coordination/error-messages.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate, type Quorate } from '../../node/quorate.ts';
-import { currentScheduler } from '../../common/scheduler.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
 import { claimTick } from './claim-tick.ts';
 import { latestTick, type CronMetadata } from './nestjs-ticks.ts';
 

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { findBlocks } from '../../docs/blocks.ts';
 import { freePort } from '../../kit/ports.ts';
 import { Machine, type RunningCommand } from '../../kv/tools/cli/machine.ts';
-import { repositoryRoot } from '../../tooling/repository.ts';
+import { repositoryRoot } from '../../../scripts/repository.ts';
 
 const TIMEOUT_MS = 180_000;
 

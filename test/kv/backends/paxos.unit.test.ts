@@ -1,8 +1,8 @@
 /** The contract of `Registers` on a simulated cluster of three voters and one non-voting node. */
 import { PaxosRegisters } from '../../../kv/backends/paxos.ts';
 import type { Registers } from '../../../kv/backends/registers.ts';
-import { LOCK_BUCKET } from '../../../kv/coordination/service/messages.ts';
-import { registersAt } from '../../../kv/coordination/service/remote-registers.ts';
+import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
+import { registersAt } from '../../../kv/coordination/remote-registers.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { withWorld } from '../kit/lease-world.ts';
 import { describeContract, type WithStore } from './contract.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Paxtor, PaxosKV, type Hold, type PutOptions, type Quorate } from '../../../kv/index.ts';
 import { Maintenance } from '../../../kv/bucket/acceptor/maintenance.ts';
-import { LOCK_SERVER } from '../../../kv/coordination/service/messages.ts';
+import { LOCK_SERVER } from '../../../kv/coordination/lock-server/messages.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';

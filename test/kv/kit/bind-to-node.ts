@@ -1,6 +1,6 @@
 /** Binds the store's functions to one node, for tests that run several nodes in one OS process. */
 import { kv, PaxosKV, type Quorate } from '../../../kv/index.ts';
-import { markInternal } from '../../../kv/common/processes.ts';
+import { markInternal } from '../../../kv/servers/processes.ts';
 import type { LocalNode, Self } from '../../../runtime/index.ts';
 import { currentSelf, innerOf, runAs } from '../../../runtime/internal.ts';
 

@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test';
 import { PaxosRegisters } from '../../../kv/backends/paxos.ts';
 import type { RegisterKey, Registers } from '../../../kv/backends/registers.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
-import { LOCK_BUCKET } from '../../../kv/coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
 import {
   startQuorate,
   withLock,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Bucket, Cluster, kv, leader, PauseUntil, PaxosKV, Paxtor, withLock } from '../../../kv/index.ts';
 import { resetDataDirectories } from '../../../kv/storage/data-directory.ts';
-import { CLUSTER } from '../../../kv/common/cast.ts';
+import { CLUSTER } from '../../../kv/servers/casts.ts';
 import { Exit, hasCode, LocalNode, type Pid, type Self } from '../../../runtime/index.ts';
 import {
   GenServer,

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { COORDINATION_LOG, type CoordinationLogFields } from '../../../kv/coordination/log-messages.ts';
-import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/common/cast.ts';
+import { STORE_LOG_CODES, type StoreLogCode } from '../../../kv/servers/casts.ts';
 import {
   HEALTH_REASONS,
   NODE_LOG,
@@ -19,7 +19,7 @@ import { RUNTIME_LOG, type RuntimeLogFields } from '../../../runtime/log-message
 import type { LogTable } from '../../../runtime/log-table.ts';
 import { APPLICATION_LOG, type ApplicationLogFields } from '../../../supervisors/log-messages.ts';
 import { assertSnapshot } from '../../kit/snapshot.ts';
-import { repositoryRoot } from '../../tooling/repository.ts';
+import { repositoryRoot } from '../../../scripts/repository.ts';
 
 type Samples<Fields> = { readonly [Code in keyof Fields]: readonly Fields[Code][] };
 

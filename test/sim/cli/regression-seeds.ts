@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { repositoryRoot } from '../../tooling/repository.ts';
+import { repositoryRoot } from '../../../scripts/repository.ts';
 import { readKnobs, UsageError } from './options.ts';
 import type { Knobs } from '../scenario.ts';
 

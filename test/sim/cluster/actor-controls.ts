@@ -2,7 +2,7 @@
 import type { ClusterControl } from './controls.ts';
 
 function control(name: string, rule: string, scenario: string, [file, from, to]: Patch): ClusterControl {
-  const replacements = [{ module: `kv/coordination/actors/${file}`, from, to }];
+  const replacements = [{ module: `kv/actors/${file}`, from, to }];
   return { name, rule, scenario: `cluster/actors/${scenario}`, seedsMax: 60, replacements };
 }
 

@@ -66,13 +66,13 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'a node that shuts down releases its lease after its holders have stopped',
     'locks/backend',
     [
-      'coordination/service/server',
+      'coordination/lock-server/server',
       'const notified = new Set();',
       'const notified = new Set(); await this.#lease.release();',
     ],
   ),
   control('no-forced-write', 'the change after an unknown outcome always writes', 'locks/backend', [
-    'coordination/service/lock-table',
+    'coordination/lock-server/lock-table',
     'lease), queue.isUncertain)',
     'lease), false)',
   ]),
@@ -92,12 +92,12 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'return;',
   ]),
   control('suspicion-expires', 'only a fenced holder is removed before its lease has expired', 'locks/takeovers', [
-    'coordination/service/queue',
+    'coordination/lock-server/queue',
     "'suspected' && isFenced",
     "'suspected'",
   ]),
   control('queue-jumped', 'requests are granted in FIFO order', 'locks/calm', [
-    'coordination/service/queue',
+    'coordination/lock-server/queue',
     'queue.push(entry);',
     'queue.splice(queue.filter(({ token }) => token !== null).length, 0, entry);',
   ]),
@@ -105,8 +105,8 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'waiters-sleep',
     'a waiter learns of its grant promptly, from a hint or an early poll',
     'locks/calm',
-    ['coordination/service/lock-table', 'queue === undefined || hint.version <= queue.version', 'true'],
-    ['coordination/service/lock-table', 'Math.min(queue.backoffMs, slowestMs)', 'slowestMs'],
+    ['coordination/lock-server/lock-table', 'queue === undefined || hint.version <= queue.version', 'true'],
+    ['coordination/lock-server/lock-table', 'Math.min(queue.backoffMs, slowestMs)', 'slowestMs'],
   ),
   control('guards-forgotten', 'a key refuses a write with a lower token than it remembers', 'locks/calm', [
     'paxos/fencing',

@@ -1,7 +1,7 @@
 /** Runs the planned requests for locks and roles, and checks that each of them ends and leaves nothing behind. */
 import { nameInKey } from '../../../kv/backends/registers.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
-import { lockPrefix } from '../../../kv/coordination/service/queue.ts';
+import { lockPrefix } from '../../../kv/coordination/lock-server/queue.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';

@@ -24,9 +24,9 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/membership/transfer-client', 'FEW_CHANGES', '1000', 0),
   limit('kv/storage/journal', 'WASTE_BYTES_MIN', '4 * 2 ** 20', 1000),
   limit('kv/storage/checkpoint', 'BATCH_BYTES_MIN', '256 * 1024', 200),
-  limit('kv/coordination/service/lock-table', 'QUEUED_MAX', '200', 2),
-  limit('kv/coordination/service/lock-table', 'OPERATIONS_MAX', '128', 3),
-  limit('kv/coordination/service/server', 'SWEEP_AFTER_MS', '60_000', 1000),
+  limit('kv/coordination/lock-server/lock-table', 'QUEUED_MAX', '200', 2),
+  limit('kv/coordination/lock-server/lock-table', 'OPERATIONS_MAX', '128', 3),
+  limit('kv/coordination/lock-server/server', 'SWEEP_AFTER_MS', '60_000', 1000),
   limit('kv/coordination/leases/lease-watcher', 'DISCOVER_MS', '60_000', 2000),
   // A run can put unreliable-registers.ts between the lock server and its backend.
   {
@@ -41,9 +41,9 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
     to: 'export async function openPostgres(url, host) { return new PostgresBackend(host.env.connectPostgres, host);',
   },
   // Time-sliced work does one step per slice, and pauses long enough for a message to arrive between two slices.
-  { module: 'kv/common/time-slicing', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
+  { module: 'kv/servers/time-slicing', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },
   {
-    module: 'kv/common/time-slicing',
+    module: 'kv/servers/time-slicing',
     from: 'this.#env.yieldTurn(',
     to: '((work) => this.#env.setTimer(1, work, true))(',
   },

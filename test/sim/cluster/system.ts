@@ -13,12 +13,12 @@ import type * as RegistersModule from '../../../kv/backends/registers.ts';
 import type * as ScriptsModule from '../../../kv/backends/redis/scripts.ts';
 import type * as RedisModule from '../../../kv/backends/redis/backend.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
-import type * as LockMessagesModule from '../../../kv/coordination/service/messages.ts';
+import type * as LockMessagesModule from '../../../kv/coordination/lock-server/messages.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
 import type * as InternalModule from '../../../runtime/internal.ts';
 import type * as SupervisorsModule from '../../../supervisors/index.ts';
-import { repositoryRoot } from '../../tooling/repository.ts';
+import { repositoryRoot } from '../../../scripts/repository.ts';
 import { replaceOnce } from '../replace.ts';
 
 export type { Hold, Quorate, QuorateOptions } from '../../../kv/index.ts';
@@ -71,7 +71,7 @@ const MODULES = [
   'kv/backends/redis/backend',
   'kv/backends/redis/scripts',
   'kv/bucket/wire',
-  'kv/coordination/service/messages',
+  'kv/coordination/lock-server/messages',
   'kv/storage/replica',
   'runtime/internal',
   'runtime/term/exit-reason',

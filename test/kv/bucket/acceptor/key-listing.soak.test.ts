@@ -15,10 +15,10 @@ import {
   writeKeysPage,
 } from '../../../../kv/bucket/listing-pages.ts';
 import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
-import { PrefixIndex, selectsOf, type Selector } from '../../../../kv/common/selector.ts';
+import { PrefixIndex, selectsOf, type Selector } from '../../../../kv/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';
-import { currentScheduler } from '../../../../kv/common/scheduler.ts';
+import { currentScheduler } from '../../../../kv/calls/scheduler.ts';
 import { NOTHING_HELD } from '../../../../kv/paxos/change.ts';
 import type { Key, KeyedEntry } from '../../../../kv/paxos/messages.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';

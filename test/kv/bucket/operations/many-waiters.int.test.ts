@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChangeQueue } from '../../../../kv/bucket/proposer/contention.ts';
 import { cron, Paxtor, type StoreError } from '../../../../kv/index.ts';
-import { KeyTurn } from '../../../../kv/common/key-queue.ts';
+import { KeyTurn } from '../../../../kv/calls/key-queue.ts';
 import type { Operation } from '../../../../kv/paxos/operation.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, kv, PaxosKV, startQuorate, waitForBucket, withLock, type Quorate } from '../../../../kv/index.ts';
-import { within } from '../../../../kv/common/waiting.ts';
-import { proposerName } from '../../../../kv/common/bucket-names.ts';
+import { within } from '../../../../kv/waiting.ts';
+import { proposerName } from '../../../../kv/bucket/names.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { resume, suspend } from '../../../../supervisors/index.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mock as mocks, test } from 'node:test';
 import { kv, PaxosKV, Paxtor, withLock, type Quorate } from '../../../../kv/index.ts';
-import { LOCK_BUCKET } from '../../../../kv/coordination/service/messages.ts';
+import { LOCK_BUCKET } from '../../../../kv/coordination/lock-server/messages.ts';
 import { Outbox } from '../../../../runtime/dist/outbox.ts';
 import { eventually, withCluster } from '../../kit/in-process-cluster.ts';
 

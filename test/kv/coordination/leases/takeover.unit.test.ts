@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEASE_MS_DEFAULT as T, LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
-import { lockPrefix } from '../../../../kv/coordination/service/queue.ts';
+import { lockPrefix } from '../../../../kv/coordination/lock-server/queue.ts';
 import { Paxtor, withLock, type WithLockOptions } from '../../../../kv/index.ts';
 import { withWorld, type Claim, type LeaseWorld } from '../../kit/lease-world.ts';
 

@@ -1,7 +1,7 @@
 /** The lock server of a node restarts while the node and its callers keep running. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LOCK_SERVER } from '../../../../kv/coordination/service/messages.ts';
+import { LOCK_SERVER } from '../../../../kv/coordination/lock-server/messages.ts';
 import { Paxtor, startQuorate, withLock, type Quorate, type QuorateOptions } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../../runtime/index.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { QUEUED_MAX } from '../../../../kv/coordination/service/lock-table.ts';
+import { QUEUED_MAX } from '../../../../kv/coordination/lock-server/lock-table.ts';
 import { kv, leader, once, PaxosKV, Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
 import type { StoreError } from '../../../../kv/index.ts';
 import { Exit } from '../../../../runtime/index.ts';

@@ -1,6 +1,6 @@
 /** Fixtures and helpers for the tests of singletons. */
 import { acquire } from '../../../../kv/coordination/locks/acquire.ts';
-import { liveEntries } from '../../../../kv/coordination/service/client.ts';
+import { liveEntries } from '../../../../kv/coordination/lock-server/client.ts';
 import { singletonKey } from '../../../../kv/coordination/singletons/messages.ts';
 import type { Hold } from '../../../../kv/index.ts';
 import type { TestCluster, TestNode } from '../../../../kv/tools/testing/index.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Feed, Learner, type FeedEntry } from '../../../../kv/bucket/learner/learner.ts';
-import { createPrefix, selectsOf } from '../../../../kv/common/selector.ts';
+import { createPrefix, selectsOf } from '../../../../kv/selector.ts';
 import { encodeKey } from '../../../../kv/key.ts';
 import { makeCell, type Draft } from '../../../../kv/paxos/change.ts';
 import type { Ballot, Cell } from '../../../../kv/paxos/messages.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import type { ClusterStatus } from '../../../../kv/index.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/api-types.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/tools/dashboard/api-types.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { startProgram } from '../../../kit/programs.ts';

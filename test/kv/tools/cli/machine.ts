@@ -5,7 +5,7 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { repositoryRoot } from '../../../tooling/repository.ts';
+import { repositoryRoot } from '../../../../scripts/repository.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import type { Owner } from '../../../kit/programs.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/node/dashboard/api-types.ts';
+import type { ClusterResponse, KeysResponse } from '../../../../kv/tools/dashboard/api-types.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { Machine } from './machine.ts';
 

@@ -4,7 +4,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { repositoryRoot } from '../../../tooling/repository.ts';
+import { repositoryRoot } from '../../../../scripts/repository.ts';
 import { Machine } from './machine.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 

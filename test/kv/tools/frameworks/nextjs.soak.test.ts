@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { installWith, NEXT } from '../../../kit/installed.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
-import { repositoryRoot } from '../../../tooling/repository.ts';
+import { repositoryRoot } from '../../../../scripts/repository.ts';
 
 test('Next.js shuts the node down only with NEXT_MANUAL_SIG_HANDLE, and the log says so', async (t) => {
   const application = await installWith(t, [...NEXT, 'typescript@5', '@types/node@20', '@types/react@19']);

@@ -1,0 +1,140 @@
+/** The base class of durable actors, and the types that derive a stub from a subclass. */
+import { coordinationError } from '../coordination/error-messages.ts';
+
+/** What an instance needs from its activation. */
+export interface ActorContext {
+  readonly key: string;
+  readonly signal: AbortSignal;
+  readonly callId: string;
+  setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void;
+  cancelTimer(name: string): boolean;
+  destroy(): void;
+}
+
+/** Passes the context to the base class, so that field initializers can use it and subclasses need no constructor. */
+let constructing: ActorContext | null = null;
+
+/**
+ * The base class of a durable actor. A subclass keeps its data in the field `state`, and its methods can be called from
+ * any instance of the application through `actors`.
+ *
+ * ```ts
+ * class Cart extends Actor {
+ *   state = { items: [] as string[] };
+ *
+ *   add(item: string) {
+ *     this.after('abandon', 3_600_000, 'clear');
+ *     return this.state.items.push(item);
+ *   }
+ *
+ *   clear() {
+ *     this.destroy();
+ *   }
+ * }
+ * ```
+ *
+ * Methods run one at a time, and each call is a transaction: a throw rolls back `state` and the timers. Other fields
+ * are not stored and not rolled back. An optional method `onActivate()` runs as a transaction before the first call of
+ * every activation, for example to migrate old state.
+ *
+ * The model is that of Orleans (Bernstein et al., MSR-TR-2014-41) and of Cloudflare's Durable Objects.
+ */
+export abstract class Actor {
+  /** The key that callers pass to `get`. */
+  readonly key: string;
+  readonly #context: ActorContext;
+
+  /** @throws `invalid_value` if the application calls it. Use `actors(type, Class).get(key)`. */
+  constructor() {
+    if (constructing === null) throw coordinationError('actor_constructed', 'not-applied', { name: new.target.name });
+    this.#context = constructing;
+    this.key = constructing.key;
+    constructing = null;
+  }
+
+  /**
+   * Identifies the running call or timer, and stays the same if it runs again after a crash. Pass it to other services
+   * and actors as an idempotency key.
+   */
+  protected get callId(): string {
+    return this.#context.callId;
+  }
+
+  /** Aborts when this activation ends. A method that is still running then has no effect on the state. */
+  protected get signal(): AbortSignal {
+    return this.#context.signal;
+  }
+
+  /**
+   * Sets a durable timer that calls `method` with `args` after `delayMs`, and replaces a timer of the same name. The
+   * timer runs at least once, also if the actor sleeps or all nodes restart. If the method throws, it is retried after
+   * one second, and the delay doubles up to ten minutes.
+   *
+   * @throws `invalid_value`
+   */
+  protected after<M extends string, Args extends readonly unknown[]>(
+    this: Actor & Record<NoInfer<M>, (...args: Args) => unknown>,
+    name: string,
+    delayMs: number,
+    method: M,
+    ...args: Args
+  ): void {
+    this.#context.setTimer(name, delayMs, method, args);
+  }
+
+  /** Cancels a timer, and returns whether it was set. */
+  protected cancelTimer(name: string): boolean {
+    return this.#context.cancelTimer(name);
+  }
+
+  /** Deletes the state and the timers when the running call returns. The next call starts from the initial state. */
+  protected destroy(): void {
+    this.#context.destroy();
+  }
+}
+
+/** A subclass of `Actor` whose constructor takes no arguments. */
+export type ActorClass<A extends Actor = Actor> = new () => A;
+
+/** The type of an actor's field `state`. */
+export type ActorState<A> = A extends { state: infer State } ? State : undefined;
+
+/** The public methods of an actor. Each returns a promise. */
+export type ActorStub<A> = {
+  readonly [
+    Name in keyof A as Name extends (typeof RESERVED_NAMES)[number] | symbol
+      ? never
+      : A[Name] extends (...args: never) => unknown
+        ? Name
+        : never
+  ]: A[Name] extends (...args: infer Args) => infer Result ? (...args: Args) => Promise<Awaited<Result>> : never;
+};
+
+/**
+ * Names that are not callable methods. `then` is among them, because an async function could not return such a stub.
+ */
+const RESERVED_NAMES: readonly ['constructor', 'onActivate', 'state', 'then'] = [
+  'constructor',
+  'onActivate',
+  'state',
+  'then',
+];
+
+export function construct(Class: ActorClass, context: ActorContext): Actor {
+  constructing = context;
+  try {
+    return new Class();
+  } finally {
+    constructing = null;
+  }
+}
+
+/** The methods that callers and timers can reach: those of the class and of its ancestors below `Actor`. */
+export function methodsOf(Class: ActorClass): Set<string> {
+  const methods = new Set<string>();
+  for (let owner = Class.prototype as object; owner !== Actor.prototype; owner = Object.getPrototypeOf(owner) as object)
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner)))
+      if (typeof value === 'function') methods.add(name);
+  for (const name of RESERVED_NAMES) methods.delete(name);
+  return methods;
+}

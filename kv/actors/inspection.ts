@@ -1,0 +1,71 @@
+/** Makes a host look like a supervisor and an activation like its server, for `processInfo` and the dashboard. */
+import { tuple, type Pid, type Self } from '../../runtime/index.ts';
+import { describeValue, GEN_CALL, nameAtom, type ServerInfo } from '../../runtime/internal.ts';
+import { isRequest, replyTo } from '../../supervisors/server/call.ts';
+import { COUNT_CHILDREN, WHICH_CHILDREN } from '../../supervisors/supervisor/supervisor-process.ts';
+import type { ActorInstance } from './instance.ts';
+import { labelOf } from './messages.ts';
+import type { Definition } from './options.ts';
+
+type Activations = ReadonlyMap<string, { readonly pid: Pid }>;
+
+/** Describes an activation as a server. Every activation has one, so it stores two references and computes the rest. */
+export class ActivationInfo implements ServerInfo {
+  readonly #host: { readonly pid: Pid; readonly definition: Definition };
+  readonly #instance: ActorInstance;
+
+  constructor(host: { readonly pid: Pid; readonly definition: Definition }, instance: ActorInstance) {
+    this.#host = host;
+    this.#instance = instance;
+  }
+
+  get kind(): 'server' {
+    return 'server';
+  }
+
+  get name(): string {
+    return this.#host.definition.Class.name;
+  }
+
+  get label(): string {
+    return labelOf(this.#host.definition.type, this.#instance.key);
+  }
+
+  get parent(): Pid {
+    return this.#host.pid;
+  }
+
+  get children(): readonly Pid[] {
+    return [];
+  }
+
+  get state(): unknown {
+    return this.#instance.state;
+  }
+}
+
+export function hostInfo(self: Self, type: string, activations: Activations): ServerInfo {
+  return {
+    kind: 'supervisor',
+    name: `actors(${describeValue(type)})`,
+    parent: self.pid,
+    state: null,
+    get children() {
+      return Array.from(activations.values(), ({ pid }) => pid);
+    },
+  };
+}
+
+/** Answers `Supervisor.whichChildren` and `Supervisor.countChildren`, and refuses the other calls of a supervisor. */
+export function answerAsSupervisor(self: Self, message: unknown, activations: Activations): void {
+  if (isRequest(message, GEN_CALL)) replyTo(self, message[1], answerOf(message[2], activations));
+}
+
+function answerOf(request: unknown, activations: Activations): unknown {
+  if (request === WHICH_CHILDREN)
+    return Array.from(activations.values(), ({ pid }) => tuple(undefined, pid, nameAtom('worker'), []));
+  if (request !== COUNT_CHILDREN) return tuple(nameAtom('error'), nameAtom('badarg'));
+  const { size } = activations;
+  const counts = { specs: size, active: size, supervisors: 0, workers: size };
+  return Object.entries(counts).map(([name, count]) => tuple(nameAtom(name), count));
+}

@@ -1,0 +1,385 @@
+/**
+ * The process `Paxtor.Locks`, one per node. It renews the node's lease, queues the lock requests of all threads, and
+ * gives those threads access to the registers. It runs on the system thread, so a blocked application cannot delay it.
+ *
+ * Invariants (kv/paxos/PROTOCOL.md, 10):
+ *
+ * - A grant is delivered only while the node's lease is valid, and all holds end when that lease is lost.
+ * - A request of another node is removed only if its lease has expired, by a steal, or for a fenced takeover.
+ * - Nodes coordinate only through registers. Change hints shorten waits, and polls cover hints that are lost.
+ */
+import { Exit, isDown, isPid, type Pid, type TimerHandle } from '../../../runtime/index.ts';
+import {
+  describeValue,
+  innerOf,
+  placeholderPid,
+  onAbort,
+  reasonOf,
+  tuple2,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
+import { Next, type CallResult, type CastResult, type InitResult } from '../../../supervisors/index.ts';
+import {
+  KEEP,
+  nameInKey,
+  type HintListener,
+  type RegisterChange,
+  type RegisterKey,
+  type Registers,
+  type Versioned,
+} from '../../backends/registers.ts';
+import { asStoreError, type StoreError } from '../../errors.ts';
+import type { Shape } from '../../servers/shape.ts';
+import { StoreServer } from '../../servers/store-server.ts';
+import { pause, within } from '../../waiting.ts';
+import { coordinationError } from '../error-messages.ts';
+import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
+import { leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
+import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
+import { log } from '../log-messages.ts';
+import { LockTable, type TrackedRequest } from './lock-table.ts';
+import {
+  isServiceCast,
+  toSentError,
+  type ChannelEvent,
+  type LeaseEvent,
+  type LiveQueue,
+  type LockEvent,
+  type LockRequest,
+  type ServiceCall,
+  type ServiceCast,
+  type ServiceReplies,
+  type ServiceReply,
+} from './messages.ts';
+import { lockPrefix, queueChange, readQueue, type LockKind } from './queue.ts';
+
+export interface LockServerArgs {
+  readonly registers: Registers;
+  readonly leaseMs: number;
+  readonly incarnation: Incarnation;
+  /** With this, the node takes a lease after that many milliseconds, and keeps it while it holds no lock. */
+  readonly permanentAfterMs?: number;
+}
+
+/** The client process of one thread. */
+interface Client {
+  readonly pid: Pid;
+  readonly requests: Map<number, TrackedRequest>;
+  /** The functions that end its watches and subscriptions. */
+  readonly subscriptions: Map<number, () => void>;
+}
+
+/** The phases after `running` are those of a graceful shutdown. */
+type Phase = 'running' | 'draining' | 'finishing' | 'closed';
+
+/** How long a graceful shutdown waits for functions that hold locks, and for singletons and actors. */
+const DRAIN_MS = 5000;
+const DRAIN_SINGLETONS_MS = 20_000;
+const DRAIN_POLL_MS = 5;
+/** The kinds of lock that a node refuses as soon as it starts to shut down, so that other nodes take them. */
+const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron', 'actors'];
+/** Entries of expired leases block no request, so their removal can wait until the failover is over. */
+const SWEEP_AFTER_MS = 60_000;
+
+const isAnyDown = isDown();
+
+export class LockServer
+  extends StoreServer<null, never, ServiceCast, LockServerArgs>
+  implements LeaseOwner, LeaseListener
+{
+  protected override readonly callShape: Shape = () => false;
+  protected override readonly castShape: Shape = isServiceCast;
+  readonly #clients = new Map<string, Client>();
+  #at!: Scheduler;
+  #registers!: Registers;
+  #lease!: OwnLease;
+  #leases!: LeaseWatcher;
+  #table!: LockTable;
+  #announced: LeaseId | null = null;
+  #isLeasePermanent = false;
+  #phase: Phase = 'running';
+  #sweep: TimerHandle | null = null;
+
+  protected override begin({ registers, leaseMs, incarnation, permanentAfterMs }: LockServerArgs): InitResult<null> {
+    const { self } = this;
+    const { env } = (this.#at = innerOf(self).scheduler);
+    const record = (): LeaseRecord => ({ server: self.pid, leaseMs, incarnation: incarnation.describe() });
+    this.#registers = registers;
+    this.#lease = new OwnLease(registers, env, leaseTimes(leaseMs), record, this);
+    this.#leases = new LeaseWatcher(registers, self, incarnation, this);
+    this.#table = new LockTable(registers, env, this.#lease, this.#leases, self.signal);
+    this.#isLeasePermanent = permanentAfterMs !== undefined;
+    if (permanentAfterMs !== undefined) this.#lease.request(permanentAfterMs);
+    this.#scheduleSweep();
+    onAbort(self.signal, () => {
+      this.#lease.close();
+      this.#sweep?.cancel();
+      for (const { subscriptions } of this.#clients.values()) for (const end of subscriptions.values()) end();
+    });
+    return Next.ok(null);
+  }
+
+  protected override onCall(): CallResult<null, never> {
+    return Next.noreply(null);
+  }
+
+  protected override onCast(cast: ServiceCast): CastResult<null> {
+    const client = this.#clientOf(cast.client);
+    const { id } = cast;
+    const notify = (event: ChannelEvent): void => this.#send(client, id, event);
+    const onHint: HintListener = (hint) =>
+      notify({ kind: 'hint', hint: hint && { key: hint.key, version: hint.version, value: hint.value } });
+    const request = client.requests.get(id);
+    switch (cast.kind) {
+      case 'acquire':
+        this.#acquire(client, cast);
+        break;
+      case 'watchHolder':
+        client.subscriptions.set(id, this.#table.watchHolder(cast.key, notify));
+        break;
+      case 'subscribe':
+        client.subscriptions.set(id, this.#registers.onChange(cast.prefix, onHint));
+        break;
+      case 'setData':
+        if (request !== undefined) this.#table.setData(request, cast.data);
+        break;
+      case 'close':
+        if (request !== undefined) this.#table.release(request);
+        client.requests.delete(id);
+        client.subscriptions.get(id)?.();
+        client.subscriptions.delete(id);
+        break;
+      default:
+        this.#reply(cast, notify);
+    }
+    return Next.noreply(null);
+  }
+
+  override handleInfo(message: unknown): CastResult<null> {
+    if (!isAnyDown(message)) return Next.noreply(null);
+    this.#leases.onDown(message);
+    const client = isPid(message.object) ? this.#clients.get(message.object.key) : undefined;
+    if (client !== undefined) {
+      this.#clients.delete(client.pid.key);
+      for (const request of client.requests.values()) this.#table.release(request);
+      for (const end of client.subscriptions.values()) end();
+    }
+    return Next.noreply(null);
+  }
+
+  isLeaseNeeded(): boolean {
+    return this.#isLeasePermanent || this.#table.hasRequests;
+  }
+
+  onRenewed(): void {
+    for (const client of this.#clients.values()) this.#sendDeadline(client);
+    const id = this.#lease.current();
+    if (id !== this.#announced) this.#table.onLeaseCreated();
+    this.#announced = id;
+  }
+
+  onLost(silentMs: number): void {
+    for (const client of this.#clients.values()) this.#send(client, 0, { kind: 'leaseLost' });
+    const lost = this.#table.onLeaseLost();
+    if (lost.length > 0) log(this.#at, { code: 'lease_lost', locks: lost.length, silentMs });
+    for (const client of this.#clients.values()) {
+      const { size } = client.requests;
+      for (const [id, { state }] of client.requests) if (state === 'gone') client.requests.delete(id);
+      if (client.requests.size < size) void this.#killIfBlocked(client);
+    }
+  }
+
+  onUnavailable(): void {
+    this.#table.onLeaseUnavailable();
+  }
+
+  onLeaseFailed(id: LeaseId): void {
+    this.#table.onLeaseFailed(id);
+  }
+
+  onExpiredHere({ server }: LeaseRecord): void {
+    if (server.nodeAtom !== this.self.nodeAtom) log(this.#at, { code: 'lease_expired', peer: server.node });
+    this.#scheduleSweep();
+  }
+
+  #clientOf(pid: Pid): Client {
+    const known = this.#clients.get(pid.key);
+    if (known !== undefined) return known;
+    const client: Client = { pid, requests: new Map(), subscriptions: new Map() };
+    this.#clients.set(pid.key, client);
+    this.self.monitor(pid);
+    if (this.#lease.current() !== null) this.#sendDeadline(client);
+    return client;
+  }
+
+  #acquire(client: Client, cast: ServiceCast & { kind: 'acquire' }): void {
+    const { id } = cast;
+    const notify = (event: LockEvent): void => {
+      if (event.kind === 'unavailable' || event.kind === 'released') client.requests.delete(id);
+      this.#send(client, id, event);
+      if (event.kind === 'lost') void this.#killIfBlocked(client);
+    };
+    if (this.#refuses(cast)) notify({ kind: 'failed', error: toSentError(stoppingError(cast)) });
+    else client.requests.set(id, this.#table.acquire(cast, cast.owner ?? client.pid, notify));
+  }
+
+  #send({ pid }: Client, id: number, event: ChannelEvent | LeaseEvent): void {
+    if (!this.self.signal.aborted) this.self.send(pid, tuple2(id, event));
+  }
+
+  #sendDeadline(client: Client): void {
+    const systemMs = this.#at.env.systemTime();
+    const { leaseMs } = this.#lease.times;
+    this.#send(client, 0, { kind: 'renewed', leaseMs, remainingMs: this.#lease.remainingMs(), systemMs });
+  }
+
+  /**
+   * Kills a thread that is blocked and so cannot learn that it has lost a lock. This is possible only for the thread of
+   * an isolated process.
+   */
+  async #killIfBlocked({ pid: client, requests }: Client): Promise<void> {
+    const at = this.#at;
+    if (!at.outside.isIsolated(client)) return;
+    const graceMs = this.#lease.times.stopMs / 2;
+    if (
+      (await within(
+        at.processInfo(client).then(() => true),
+        at.env,
+        graceMs,
+      )) !== null
+    )
+      return;
+    // Termination does not interrupt a native call, so a shutdown leaves these holds to end with the lease.
+    if (this.#phase === 'closed') requests.clear();
+    if (at.outside.isAlive(client)) at.outside.enforceKill(client, graceMs / 2);
+    at.exit(placeholderPid(at), client, Exit.kill);
+    log(at, { code: 'lock_holder_killed', process: client.toString() });
+  }
+
+  #reply(call: ServiceCall, notify: (reply: ServiceReply) => void): void {
+    const { self } = this;
+    this.#answer(call)
+      .then(
+        (value) => notify({ kind: 'reply', value }),
+        (error: unknown) => notify({ kind: 'failed', error: toSentError(asStoreError(error)) }),
+      )
+      .catch((error: unknown) => self.signal.aborted || innerOf(self).end(reasonOf(error)));
+  }
+
+  async #answer(call: ServiceCall): Promise<ServiceReplies[ServiceCall['kind']]> {
+    const registers = this.#registers;
+    switch (call.kind) {
+      case 'read':
+        return registers.read(call.key, call.options);
+      case 'swap': {
+        const swap: RegisterChange = (found) => ((found?.version ?? 0) === call.expected ? call.value : KEEP);
+        const { isWritten, current } = await registers.change(call.key, swap, call.options);
+        return isWritten ? { isWritten, version: current?.version ?? 0 } : { isWritten, current };
+      }
+      case 'list':
+        return this.#list(call.prefix, call.limit);
+      case 'queue':
+        return this.#liveQueue(call.key, await registers.read(call.key));
+      case 'queues':
+        await this.#table.settled();
+        return Promise.all((await this.#list(call.prefix)).map((found) => this.#liveQueue(found.key, found)));
+      case 'lease':
+        return this.#lease.current();
+      case 'drain':
+        return this.#drain().then(() => null);
+    }
+  }
+
+  async #list(prefix: RegisterKey, limit = Infinity): Promise<ServiceReplies['list']> {
+    const all = [];
+    for await (const found of this.#registers.list(prefix)) if (all.push(found) >= limit) break;
+    return all;
+  }
+
+  async #liveQueue(key: RegisterKey, found: Versioned | null): Promise<LiveQueue> {
+    const all = [...readQueue(found), ...this.#table.overflowOf(key)];
+    await this.#leases.resolve(all.map(({ lease }) => lease));
+    const entries = all.flatMap((entry) => {
+      const record = this.#leases.recordOf(entry.lease);
+      return record === undefined ? [] : [{ ...entry, leaseMs: record.leaseMs }];
+    });
+    return { key, entries };
+  }
+
+  #scheduleSweep(): void {
+    const sweep = (): void => {
+      this.#sweep = null;
+      this.#removeExpiredEntries().catch((error: unknown) => (asStoreError(error), this.#scheduleSweep()));
+    };
+    if (!this.self.signal.aborted) this.#sweep ??= this.#at.env.setTimer(SWEEP_AFTER_MS, sweep, true);
+  }
+
+  async #removeExpiredEntries(): Promise<void> {
+    const statusOf = (id: LeaseId): LeaseStatus => (this.#leases.status(id) === 'expired' ? 'expired' : 'live');
+    for await (const found of this.#registers.list(lockPrefix())) {
+      const leases = readQueue(found).map(({ lease }) => lease);
+      await this.#leases.resolve(leases);
+      if (this.self.signal.aborted) return;
+      const update = { lease: null, requests: new Map(), statusOf, systemMs: this.#at.env.systemTime() };
+      if (leases.some((id) => statusOf(id) === 'expired'))
+        await this.#registers.change(found.key, queueChange(update, false));
+    }
+  }
+
+  #refuses({ lockKind, isNested }: LockRequest): boolean {
+    if (this.#phase === 'running') return false;
+    return this.#phase === 'closed' || ROLES.includes(lockKind) || (this.#phase === 'finishing' && !isNested);
+  }
+
+  /**
+   * A graceful shutdown has two rounds. In the first, ordinary locks are still granted, because the work that is
+   * finishing may need them. The second lets the work finish that began during the first, and grants only its locks.
+   * Durable actors stop in the second round, because the work of the first may call them.
+   */
+  async #drain(): Promise<void> {
+    const notified = new Set<TrackedRequest>();
+    for (const phase of ['draining', 'finishing'] as const) {
+      const isDue = ({ spec }: TrackedRequest): boolean => phase === 'finishing' || spec.lockKind !== 'actors';
+      const held = this.#enterPhase(phase).filter((request) => !notified.has(request) && isDue(request));
+      for (const request of held) request.notify({ kind: 'stopping' });
+      for (const request of held) notified.add(request);
+      await this.#untilReleased(held, drainMsOf);
+    }
+    const remaining = this.#enterPhase('closed');
+    for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
+    // A thread closes a lost hold after its time to stop. If a thread is blocked, the lease must expire instead.
+    await this.#untilReleased(remaining, () => 3 * this.#lease.times.stopMs);
+    const released = remaining.some(({ state }) => state === 'held') ? null : this.#lease.release();
+    this.#lease.close();
+    await released;
+    this.#table.onLeaseLost();
+  }
+
+  /** Refuses the waiting requests that the phase does not admit, and returns the holds. */
+  #enterPhase(phase: Phase): TrackedRequest[] {
+    this.#phase = phase;
+    const requests = [...this.#table.requests()];
+    for (const request of requests)
+      if ((request.state === 'new' || request.state === 'waiting') && this.#refuses(request.spec))
+        this.#table.refuse(request, stoppingError(request.spec));
+    return requests.filter(({ state }) => state === 'held');
+  }
+
+  async #untilReleased(requests: readonly TrackedRequest[], timeoutOf: (spec: LockRequest) => number): Promise<void> {
+    const { env } = this.#at;
+    const startedMs = env.now();
+    for (const request of requests)
+      while (request.state === 'held' && env.now() < startedMs + timeoutOf(request.spec) && !this.self.signal.aborted)
+        await pause(env, DRAIN_POLL_MS);
+  }
+}
+
+/** Other processes hold their locks until they exit, so a shutdown waits only for singletons and hosts of actors. */
+function drainMsOf({ owner, lockKind }: LockRequest): number {
+  if (lockKind === 'singleton' || lockKind === 'actors') return DRAIN_SINGLETONS_MS;
+  return owner === null ? DRAIN_MS : 0;
+}
+
+function stoppingError({ key }: LockRequest): StoreError {
+  return coordinationError('node_stopping', 'not-applied', { name: describeValue(nameInKey(key)) });
+}

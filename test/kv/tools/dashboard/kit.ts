@@ -1,0 +1,49 @@
+/** The expected content of each view, and a fake cluster that is larger than a test can start. */
+import type { ClusterResponse, ObservedNode } from '../../../../kv/tools/dashboard/api-types.ts';
+
+interface Shown {
+  readonly view: string;
+  readonly title: string;
+  /** Strings that the view must contain when shop-program.ts runs. */
+  readonly shows: readonly string[];
+}
+
+export const VIEWS: readonly Shown[] = [
+  { view: 'cluster', title: 'Cluster', shows: ['Recent events', 'Throughput', 'p99 latency'] },
+  { view: 'store', title: 'Store', shows: ['PaxosKV', 'session/anna'] },
+  { view: 'locks', title: 'Locks', shows: ['invoices', 'migrate/2026'] },
+  { view: 'actors', title: 'Actors', shows: ['anna', 'abandon'] },
+  { view: 'singletons', title: 'Singletons', shows: ['room/lobby', 'dispatcher', 'the last deploy'] },
+  { view: 'schedules', title: 'Schedules', shows: ['charge cards', 'every day at 06:00 Europe/Berlin'] },
+  { view: 'supervision', title: 'Supervision', shows: ['billing', 'and 57 more'] },
+  { view: 'processes', title: 'Processes', shows: ['Ledger', 'similar'] },
+  { view: 'metrics', title: 'Metrics', shows: ['Event loop utilization', 'Connections'] },
+];
+
+/** Scales a response up to the given numbers of voters and non-voting nodes, which are copies of the first node. */
+export function enlarged(answer: ClusterResponse, members: number, nonVoters: number): ClusterResponse {
+  const [first] = answer.nodes;
+  const { status } = answer;
+  if (first?.report == null || status?.configuration == null) return answer;
+  const { report } = first;
+  const names = Array.from({ length: members + nonVoters }, (_, i) =>
+    i < members ? `payments-eu-central-${i + 1}@10.20.30.${i + 1}` : `web-frontend-7d9f8c6b5-${i}@10.20.31.${i}`,
+  );
+  const peersOf = (name: string): NonNullable<ObservedNode['report']>['peers'] =>
+    names.filter((one) => one !== name).map((node, i) => ({ node, queuedBytes: 0, roundTripMs: 0.2 + (i % 9) / 10 }));
+  const voters = names.slice(0, members).map((name) => ({ name, state: 'voting' }) as const);
+  return {
+    ...answer,
+    seenFrom: names[0] as string,
+    advice: [],
+    status: {
+      ...status,
+      connected: members,
+      clusterSize: members,
+      nonVoters: names.slice(members),
+      configuration: { quorum: Math.floor(members / 2) + 1, members: voters },
+      buckets: status.buckets.map((bucket) => ({ ...bucket, nodes: names.slice(0, members) })),
+    },
+    nodes: names.map((node) => ({ ...first, node, report: { ...report, node, peers: peersOf(node) } })),
+  };
+}

@@ -1,0 +1,56 @@
+/** The test tiers. The suffix of a test file names its tier; CONTRIBUTING.md explains how to choose one. */
+
+export const TIERS = ['unit', 'int', 'soak'] as const;
+export type Tier = (typeof TIERS)[number];
+
+export interface TestFile {
+  /** Relative to test/, with slashes. */
+  readonly path: string;
+  /** Whether the file imports kit/soak.ts, and therefore does more in the soak tier. */
+  readonly scalesUp: boolean;
+}
+
+export function tierOf(path: string): Tier | undefined {
+  return TIERS.find((tier) => path.replace(/\.[jt]s$/, '').endsWith(`.${tier}.test`));
+}
+
+/**
+ * Selects the files of a run. Words select by path, across all tiers unless a tier is given too. Without either, the
+ * run is the unit tier.
+ *
+ * @throws if a file has no tier, because no command would ever run it
+ */
+export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, words: readonly string[]): string[] {
+  const untiered = files.filter(({ path }) => tierOf(path) === undefined).map(({ path }) => path);
+  if (untiered.length > 0) {
+    const suffixes = TIERS.map((name) => `.${name}.test.ts`).join(', ');
+    throw new Error(`These test files have no tier: ${untiered.join(', ')}. Use one of the suffixes ${suffixes}.`);
+  }
+  const wanted = tier ?? (words.length === 0 ? 'unit' : undefined);
+  return files
+    .filter(({ path, scalesUp }) => wanted === undefined || tierOf(path) === wanted || (wanted === 'soak' && scalesUp))
+    .map(({ path }) => path)
+    .filter((path) => words.length === 0 || words.some((word) => path.includes(word)))
+    .sort();
+}
+
+/**
+ * The path prefixes of the files that run one at a time, after all others. Each of them keeps two cores busy with
+ * several OS processes, and asserts that leases and calls do not time out. Beside other files, its nodes would wait for
+ * the CPU for longer than a lease.
+ */
+export const RUN_ALONE: readonly string[] = [
+  'deployments/',
+  'faults/faults.soak',
+  'kv/coordination/cron/outages.int',
+  'kv/coordination/leases/stalls.int',
+  'kv/coordination/locks/os-processes.int',
+  'kv/coordination/singletons/os-processes.int',
+  'kv/membership/os-processes.int',
+  'kv/tools/dashboard/browser.int',
+  'kv/tools/cli/tour.int',
+];
+
+export function runsAlone(path: string): boolean {
+  return tierOf(path) !== 'unit' && RUN_ALONE.some((prefix) => path.startsWith(prefix));
+}

@@ -1,0 +1,44 @@
+/** The selection of test files by tier, and the files that run alone. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { join, sep } from 'node:path';
+import { test } from 'node:test';
+import { repositoryRoot } from '../../scripts/repository.ts';
+import { RUN_ALONE, runsAlone, selectFiles, type TestFile } from './tiers.ts';
+
+const FILES: readonly TestFile[] = [
+  { path: 'kv/a.unit.test.ts', scalesUp: false },
+  { path: 'kv/b.int.test.ts', scalesUp: false },
+  { path: 'kv/c.soak.test.ts', scalesUp: false },
+  { path: 'runtime/d.unit.test.ts', scalesUp: true },
+];
+
+test('a run without arguments is the unit tier', () => {
+  assert.deepEqual(selectFiles(FILES, undefined, []), ['kv/a.unit.test.ts', 'runtime/d.unit.test.ts']);
+});
+
+test('the soak tier includes the files of other tiers that scale up', () => {
+  assert.deepEqual(selectFiles(FILES, 'soak', []), ['kv/c.soak.test.ts', 'runtime/d.unit.test.ts']);
+});
+
+test('a word selects files of all tiers, unless a tier is given', () => {
+  assert.equal(selectFiles(FILES, undefined, ['kv/']).length, 3);
+  assert.deepEqual(selectFiles(FILES, 'int', ['kv/']), ['kv/b.int.test.ts']);
+});
+
+test('a file without a tier is refused, even if the run would not select it', () => {
+  const files = [...FILES, { path: 'kv/new.test.ts', scalesUp: false }];
+  assert.throws(() => selectFiles(files, undefined, ['runtime/']), /kv\/new\.test\.ts/);
+});
+
+test('a listed file runs alone, unless it is a unit test', () => {
+  const paths = ['deployments/a.int.test.ts', 'deployments/b.unit.test.ts', 'kv/c.int.test.ts'];
+  assert.deepEqual(paths.filter(runsAlone), ['deployments/a.int.test.ts']);
+});
+
+test('every prefix of the files that run alone matches a file', () => {
+  const paths = readdirSync(join(repositoryRoot, 'test'), { recursive: true, encoding: 'utf8' });
+  const matchesNothing = (prefix: string): boolean =>
+    !paths.some((path) => path.startsWith(prefix.replaceAll('/', sep)));
+  assert.deepEqual(RUN_ALONE.filter(matchesNothing), []);
+});
