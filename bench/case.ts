@@ -11,13 +11,15 @@ export type Unit = 'per_s' | 'us' | 'bytes' | 'times' | 'count';
 /** The size of the workload: tiny for a smoke test, or large enough to measure. */
 export class Size {
   readonly smoke: boolean;
+  readonly #scale: number;
 
-  constructor(smoke: boolean) {
+  constructor(smoke: boolean, scale: number) {
     this.smoke = smoke;
+    this.#scale = scale;
   }
 
   of(real: number, tiny: number): number {
-    return this.smoke ? tiny : real;
+    return this.smoke ? tiny : Math.ceil(real * this.#scale);
   }
 }
 
@@ -49,4 +51,6 @@ export interface BenchCase {
   readonly ratios?: readonly Ratio[];
   /** How many times each variant runs, each time in a new OS process. The default is 3. */
   readonly passes?: number;
+  /** The time limit for one run of a variant. The default is four minutes. */
+  readonly timeoutMs?: number;
 }

@@ -31,6 +31,8 @@ export interface CaseResult {
 
 export interface RunOptions {
   readonly smoke: boolean;
+  /** Multiplies the durations and sizes of the workloads. */
+  readonly scale: number;
   /** Called before each run of a variant. */
   onProgress(benchCase: BenchCase, variant: Variant, pass: number, passes: number): void;
 }
@@ -47,7 +49,7 @@ export async function runCase(benchCase: BenchCase, options: RunOptions): Promis
     for (const variant of rotate(benchCase.variants, pass)) {
       if (missing.get(variant.name) !== null || errors.has(variant.name)) continue;
       options.onProgress(benchCase, variant, pass + 1, passes);
-      const report = await runInChild(benchCase.name, variant.name, options.smoke);
+      const report = await runInChild(benchCase, variant.name, options);
       if ('error' in report) errors.set(variant.name, report.error);
       else samples.get(variant.name)?.push(report.samples);
     }
@@ -92,9 +94,10 @@ export function evaluateRatio(ratio: Ratio, samples: ReadonlyMap<string, readonl
   return values.length === 0 ? null : { ...ratio, ...summarize(values) };
 }
 
-function runInChild(caseName: string, variantName: string, smoke: boolean): Promise<ChildReport> {
+function runInChild(benchCase: BenchCase, variantName: string, { smoke, scale }: RunOptions): Promise<ChildReport> {
+  const { name, timeoutMs = VARIANT_TIMEOUT_MS } = benchCase;
   return new Promise((resolve) => {
-    const args = [caseName, variantName, smoke ? 'smoke' : 'real'];
+    const args = [name, variantName, smoke ? 'smoke' : 'real', String(scale)];
     const child = fork(fileURLToPath(new URL('./child.js', import.meta.url)), args, {
       execArgv: ['--expose-gc'],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
@@ -105,13 +108,12 @@ function runInChild(caseName: string, variantName: string, smoke: boolean): Prom
     for (const stream of [child.stdout, child.stderr])
       stream?.on('data', (chunk: Buffer) => (output += chunk.toString()));
     child.on('message', (message) => (report = message as ChildReport));
-    const timer = setTimeout(() => child.kill('SIGKILL'), VARIANT_TIMEOUT_MS);
+    const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
     child.on('close', (code, signal) => {
       clearTimeout(timer);
       resolve(
         report ?? {
-          error:
-            `exited (${signal ?? code}) without a result; the time limit is ${VARIANT_TIMEOUT_MS} ms\n${output}`.trim(),
+          error: `exited (${signal ?? code}) without a result; the time limit is ${timeoutMs} ms\n${output}`.trim(),
         },
       );
     });

@@ -2,6 +2,7 @@
  * The entry point of `npm run bench`. It prints results to stdout and progress to stderr. The exit code is 2 for
  * invalid arguments, and 1 if a variant failed.
  */
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism, loadavg } from 'node:os';
 import type { BenchCase } from './case.ts';
@@ -11,12 +12,13 @@ import { runCase, type CaseResult } from './harness.ts';
 import { describeUsage, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
 import { formatReport, isDisturbed, type Report } from './report.ts';
 import { renderResults, saveResults } from './results/files.ts';
-import { resultCases } from './results/rows.ts';
+import { matrixCase } from './results/matrix.ts';
+import { rowCases } from './results/rows.ts';
 import { formatSummary, selectHeadlines } from './summary.ts';
 
 const caseNames = benchCases.map(({ name }) => name);
 
-async function measure(chosen: readonly BenchCase[], smoke: boolean): Promise<Report> {
+async function measure(chosen: readonly BenchCase[], smoke: boolean, scale = 1): Promise<Report> {
   const startedAt = performance.now();
   const loadBefore = loadavg()[0] as number;
   const cpus = availableParallelism();
@@ -27,6 +29,7 @@ async function measure(chosen: readonly BenchCase[], smoke: boolean): Promise<Re
   for (const [index, benchCase] of chosen.entries()) {
     const result = await runCase(benchCase, {
       smoke,
+      scale,
       onProgress: ({ name }, variant, pass, passes) => {
         const elapsed = ((performance.now() - startedAt) / 1000).toFixed(0).padStart(3);
         const position = `[${index + 1}/${chosen.length}]`;
@@ -36,7 +39,7 @@ async function measure(chosen: readonly BenchCase[], smoke: boolean): Promise<Re
     cases.push(result);
   }
   const elapsedMs = Math.round(performance.now() - startedAt);
-  return { format: 2, node: process.version, cpus, loadBefore, smoke, elapsedMs, cases };
+  return { format: 2, node: process.version, cpus, loadBefore, smoke, ...(scale !== 1 && { scale }), elapsedMs, cases };
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -44,7 +47,8 @@ async function main(args: readonly string[]): Promise<number> {
   if (options.help) process.stdout.write(describeUsage(caseNames));
   else if (options.list) process.stdout.write(`${caseNames.join('\n')}\n`);
   else if (options.render) await renderResults();
-  else return options.results ? runResults(options.smoke) : run(options);
+  else if (options.ours) process.stdout.write(JSON.stringify(await measure(rowCases(true), options.smoke)));
+  else return options.results ? runResults(options) : run(options);
   return 0;
 }
 
@@ -52,7 +56,8 @@ async function run(options: BenchOptions): Promise<number> {
   const { compare } = options;
   const before = compare === null ? null : readReport(readFileSync(compare, 'utf8'), compare);
   const chosen = options.summary ? selectHeadlines() : benchCases.filter(({ name }) => isChosen(name, options.names));
-  const report = await measure(chosen, options.smoke);
+  const { passes, smoke, scale } = options;
+  const report = await measure(passes === null ? chosen : chosen.map((one) => ({ ...one, passes })), smoke, scale);
   const changes = before === null ? null : compareReports(before, report);
   if (options.json)
     process.stdout.write(`${JSON.stringify(changes === null ? report : { ...report, changes }, null, 2)}\n`);
@@ -63,15 +68,22 @@ async function run(options: BenchOptions): Promise<number> {
   return hasFailed(report) ? 1 : 0;
 }
 
-async function runResults(smoke: boolean): Promise<number> {
-  const cases = resultCases();
+async function runResults({ smoke, beside }: BenchOptions): Promise<number> {
+  const cases = [...rowCases(), matrixCase()];
   const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
   if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
   const report = await measure(cases, smoke);
   process.stdout.write(formatReport(report));
   if (hasFailed(report)) return 1;
-  process.stdout.write(`Wrote ${await saveResults(report)}\n`);
+  process.stdout.write(
+    `Wrote ${await saveResults(report, beside === null ? undefined : measureWith(beside, smoke))}\n`,
+  );
   return 0;
+}
+
+function measureWith(node: string, smoke: boolean): Report {
+  const args = [process.argv[1] as string, '--ours', ...(smoke ? ['--smoke'] : [])];
+  return JSON.parse(execFileSync(node, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })) as Report;
 }
 
 function hasFailed(report: Report): boolean {

@@ -3,11 +3,19 @@ import { parseArgs } from 'node:util';
 
 const OPTIONS = {
   all: { type: 'boolean', about: 'run every case (about an hour)' },
-  results: { type: 'boolean', about: 'run the comparison with other systems (about 10 minutes), then --render' },
+  results: { type: 'boolean', about: 'run the comparison with other systems (about 12 minutes), then --render' },
+  beside: { type: 'string', value: 'NODE', about: 'with --results, also measure quorate with this Node.js executable' },
+  ours: { type: 'boolean', about: "print only quorate's part of --results, as JSON" },
   render: { type: 'boolean', about: 'write RESULTS.md, its chart and the table in the README from results.json' },
+  passes: { type: 'string', value: 'N', about: 'run each variant N times' },
+  scale: { type: 'string', value: 'FACTOR', about: 'multiply durations and sizes, such as by 0.3 for a quick look' },
   json: { type: 'boolean', about: 'print one JSON document instead of a table' },
   smoke: { type: 'boolean', about: 'use tiny workloads to check that the cases run; the figures are meaningless' },
-  compare: { type: 'string', about: 'compare the ratios with an earlier --json report (needs a CASE or --all)' },
+  compare: {
+    type: 'string',
+    value: 'FILE',
+    about: 'compare the ratios with an earlier --json report (needs a CASE or --all)',
+  },
   list: { type: 'boolean', about: 'print the names of the cases' },
   help: { type: 'boolean', about: 'print this help' },
 } as const;
@@ -17,7 +25,11 @@ export interface BenchOptions {
   /** True when no case was chosen, so that only the headline variants run. */
   readonly summary: boolean;
   readonly results: boolean;
+  readonly beside: string | null;
+  readonly ours: boolean;
   readonly render: boolean;
+  readonly passes: number | null;
+  readonly scale: number;
   readonly json: boolean;
   readonly smoke: boolean;
   readonly list: boolean;
@@ -45,17 +57,30 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
   if (!summary && (values.results === true || values.render === true)) {
     throw new UsageError('--results and --render cover a fixed set of cases, so omit the case names and --all');
   }
+  if (values.results === true && (values.passes ?? values.scale) !== undefined) {
+    throw new UsageError('--results publishes its figures, so omit --passes and --scale');
+  }
   return {
     names,
     summary,
     results: values.results ?? false,
+    beside: values.beside ?? null,
+    ours: values.ours ?? false,
     render: values.render ?? false,
+    passes: values.passes === undefined ? null : Math.ceil(positiveNumber('passes', values.passes)),
+    scale: positiveNumber('scale', values.scale ?? '1'),
     json: values.json ?? false,
     smoke: values.smoke ?? false,
     list: values.list ?? false,
     help: values.help ?? false,
     compare: values.compare ?? null,
   };
+}
+
+function positiveNumber(name: string, text: string): number {
+  const value = Number(text);
+  if (value > 0 && Number.isFinite(value)) return value;
+  throw new UsageError(`--${name} must be a positive number, but it is ${text}`);
 }
 
 function parse(args: readonly string[]): ReturnType<typeof parseTable> {
@@ -73,7 +98,11 @@ function parseTable(args: readonly string[]): {
   values: {
     all?: boolean;
     results?: boolean;
+    beside?: string;
+    ours?: boolean;
     render?: boolean;
+    passes?: string;
+    scale?: string;
     json?: boolean;
     smoke?: boolean;
     compare?: string;
@@ -91,9 +120,9 @@ export function isChosen(caseName: string, names: readonly string[]): boolean {
 }
 
 export function describeUsage(caseNames: readonly string[]): string {
-  const options = Object.entries(OPTIONS).map(([name, { type, about }]) => {
-    const flag = type === 'string' ? `--${name} FILE` : `--${name}`;
-    return `  ${flag.padEnd(16)} ${about}`;
+  const options = Object.entries(OPTIONS).map(([name, option]) => {
+    const flag = 'value' in option ? `--${name} ${option.value}` : `--${name}`;
+    return `  ${flag.padEnd(16)} ${option.about}`;
   });
   return [
     'npm run bench -- [CASE ...] [OPTION ...]',
@@ -103,6 +132,9 @@ export function describeUsage(caseNames: readonly string[]): string {
     '',
     'With case names or --all, runs every variant of those cases, including the comparisons with Erlang, Redis,',
     'Postgres and etcd if they are installed. Results go to stdout and progress goes to stderr.',
+    '',
+    'The comparisons with job queues need Node.js 24 and three packages that npm ci does not install:',
+    '  npm install --no-save pg-boss@12 graphile-worker@0.18 bullmq@6',
     '',
     ...options,
     '',

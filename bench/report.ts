@@ -10,6 +10,8 @@ export interface Report {
   /** The one-minute load average before the run. */
   readonly loadBefore: number;
   readonly smoke: boolean;
+  /** The value of `--scale`, unless it is 1. */
+  readonly scale?: number;
   readonly elapsedMs: number;
   readonly cases: readonly CaseResult[];
 }
@@ -33,6 +35,8 @@ export function formatFooter(report: Report, legend: string): string[] {
     const load = `load average ${report.loadBefore.toFixed(1)} on ${report.cpus} cores`;
     lines.push(`The machine was busy before the run (${load}): do not trust the figures.`);
   }
+  if (report.scale !== undefined)
+    lines.push(`Run with --scale ${report.scale}: durations and sizes differ from the descriptions.`);
   if (report.smoke) lines.push('Run with --smoke: the figures mean nothing.');
   return lines;
 }

@@ -22,10 +22,10 @@ const DEFAULTS = { variant: 'quorate', setup: '3 nodes, default options', levels
 const IN_MEMORY = { variant: 'quorate, memory, one thread', setup: '3 nodes, memory, threads: 0', levels: LEVELS };
 
 const HEADLINES: readonly Headline[] = [
-  { caseName: 'kv/durable', operation: 'Paxos round (put)', ...DEFAULTS },
+  { caseName: 'kv/durable', operation: 'Paxos round (put)', ...DEFAULTS, variant: 'quorate, put' },
   { caseName: 'kv/put', operation: 'Paxos round (put)', ...IN_MEMORY },
   { caseName: 'kv/read', operation: 'Linearizable get', ...DEFAULTS },
-  { caseName: 'locks/cycles', operation: 'Lock and unlock', ...DEFAULTS },
+  { caseName: 'locks/cycles', operation: 'withLock, same key', ...DEFAULTS },
   { caseName: 'otp/call/1', operation: 'GenServer.call', variant: 'quorate', setup: '1 node, default options' },
 ];
 

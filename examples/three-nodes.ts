@@ -39,6 +39,8 @@ async function runNode(number: number, cookie: string, dataDir: string, work: Wo
   const isOver = once(process, 'disconnect');
   const quorate = await startQuorate({
     name: `example${number}@127.0.0.1`,
+    // Without `peers`, the members are example1, example2 and example3 on this machine.
+    clusterSize: 3,
     cookie,
     dataDir,
     logger: false,

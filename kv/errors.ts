@@ -3,7 +3,14 @@
  * docs/reference/errors.md lists the codes.
  */
 import { hasCode, QuorateError, type QuorateErrorOptions } from '../runtime/index.ts';
-import { renderError, type ConditionWithCode, type ErrorFields, type ErrorTable } from '../runtime/internal.ts';
+import {
+  findScheduler,
+  renderError,
+  type ConditionWithCode,
+  type ErrorFields,
+  type ErrorTable,
+  type Scheduler,
+} from '../runtime/internal.ts';
 
 /** The `code` of a `StoreError`. docs/reference/errors.md gives the meaning and the remedy for each code. */
 export type StoreErrorCode =
@@ -20,6 +27,10 @@ export type StoreErrorCode =
   | 'call_cycle'
   | 'no_method'
   | 'too_old'
+  | 'cursor_too_old'
+  | 'rows_replaced'
+  | 'key_reused'
+  | 'state_too_new'
   | 'noconnection'
   | 'stopped'
   | 'no_bucket'
@@ -46,7 +57,7 @@ export class StoreError extends QuorateError {
   /** The document that explains the code. It is a property so that it is printed with the error. */
   readonly see: string = 'node_modules/quorate/docs/reference/errors.md';
   constructor(code: StoreErrorCode, outcome: OutcomeOfFailure, message: string, options: QuorateErrorOptions = {}) {
-    super(code, message, { ...options, details: { ...options.details, outcome } });
+    super(code, withDiskOutage(code, message), { ...options, details: { ...options.details, outcome } });
     this.name = 'StoreError';
     this.outcome = outcome;
   }
@@ -91,7 +102,7 @@ export function noBucket(bucket: string): StoreError {
   const remedy =
     bucket === 'Paxtor'
       ? 'Locks, singletons and schedules need a node that was started by startQuorate without locks: false.'
-      : `Add it to the buckets option of startQuorate, or start it with Bucket.startLink({ bucket: '${bucket}' }).`;
+      : `Await startQuorate first. Add the bucket to its option buckets, or start it with Bucket.startLink({ bucket: '${bucket}' }).`;
   const message = `This node does not run bucket ${bucket}, or is shutting down. ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }
@@ -133,4 +144,25 @@ export function unlessUnreadable(error: unknown): null {
 export function asStoreError(error: unknown): StoreError {
   if (error instanceof StoreError) return error;
   throw error;
+}
+
+/** A full disk seems to recover whenever a small write fits, so its failure is still named for this long. */
+const RECENT_MS = 10_000;
+const AFFECTED_CODES = ['no_quorum', 'timeout', 'unknown'];
+
+const outages: WeakMap<Scheduler, { readonly text: string; untilMs: number }> = new WeakMap();
+
+/** Records the failed disks that have cost the cluster its quorum, so that errors name them. Null ends the outage. */
+export function noteDiskOutage(at: Scheduler, text: string | null): void {
+  const known = outages.get(at);
+  if (text !== null) outages.set(at, { text, untilMs: Infinity });
+  else if (known !== undefined) known.untilMs = Math.min(known.untilMs, at.env.now() + RECENT_MS);
+}
+
+/** Adds the outage of the calling node to the message of an error that it may have caused. */
+function withDiskOutage(code: string, message: string): string {
+  const at = AFFECTED_CODES.includes(code) ? findScheduler() : null;
+  const outage = at && outages.get(at);
+  const applies = at && outage && at.env.now() < outage.untilMs && !message.includes(outage.text);
+  return applies ? `${message.replace(/\.?$/, '.')} ${outage.text}` : message;
 }

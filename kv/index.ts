@@ -5,7 +5,8 @@
 export type { ChangeFunction } from './bucket/operations/apply-change.ts';
 export { Bucket } from './bucket/bucket.ts';
 export type { BucketOptions } from './bucket/bucket.ts';
-export { POSTGRES_SCHEMA } from './backends/postgres/sql.ts';
+export type { Login as PostgresLogin, PostgresConfig } from './backends/postgres/config.ts';
+export { POSTGRES_SCHEMA } from './backends/postgres/tables.ts';
 export { CASPaxos } from './store/cas-paxos.ts';
 export type { QueryFunction } from './store/cas-paxos.ts';
 export { Cluster } from './node/cluster.ts';
@@ -68,7 +69,7 @@ export type {
   PutResult,
   Refused,
 } from './bucket/operations/results.ts';
-export type { DashboardOptions, Dashboard } from './tools/dashboard/server.ts';
+export type { DashboardOptions, Dashboard } from './node/observer.ts';
 export type { Job, ScheduledRun } from './coordination/cron/job.ts';
 export { once } from './coordination/once.ts';
 export type { ScheduleOptions } from './coordination/cron/options.ts';
@@ -77,10 +78,17 @@ export { cron } from './coordination/cron/cron.ts';
 export type { Scheduled } from './coordination/cron/cron.ts';
 export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
 export { Actor } from './actors/actor.ts';
-export type { ActorClass, ActorState, ActorStub } from './actors/actor.ts';
+export type { ActorClass, ActorMigrations, ActorSender, ActorState, ActorStub } from './actors/actor.ts';
 export { actors } from './actors/actors.ts';
 export type { Actors } from './actors/actors.ts';
-export type { ActorCallOptions, ActorsOptions } from './actors/options.ts';
+export type { ActorEvent, ActorEventsOptions } from './actors/events.ts';
+export type { ActorMetrics } from './actors/host.ts';
+export type { RunCount } from './coordination/run-counts.ts';
+export type { Listing } from './actors/listing.ts';
+export type { ParkedMessage } from './actors/mail/parked.ts';
+export type { Collection, RowKey, RowListOptions } from './actors/rows/collection.ts';
+export type { ActorKeysOptions } from './actors/stored-actors.ts';
+export type { ActorCallOptions, ActorSendOptions, ActorsOptions, SqlRunner } from './actors/options.ts';
 export type { SingletonChildOptions } from './coordination/singletons/names.ts';
 export type { SingletonOptions } from './coordination/singletons/options.ts';
 export type { SingletonPlacement } from './coordination/singletons/placement.ts';
@@ -90,7 +98,7 @@ export type { Version } from './store/versions.ts';
 export { waitForBucket } from './bucket/operations/wait-for-bucket.ts';
 export type { WatchEvent } from './store/watch/watcher.ts';
 export type { GapReason } from './bucket/learner/learner.ts';
-export { startQuorate } from './node/quorate.ts';
+export { startQuorate } from './tools/start.ts';
 export type { Quorate } from './node/quorate.ts';
 export type { NodeBucket, QuorateOptions } from './node/quorate-options.ts';
 export type { LogFields, Logger, LogLevel, LogMethods } from '../runtime/index.ts';

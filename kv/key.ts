@@ -8,6 +8,7 @@ import {
   canonicalKey,
   decodeCanonicalKey,
   hasTooManyPatterns,
+  largestPath,
   stringOf,
   termToText,
   textToTerm,
@@ -47,8 +48,8 @@ export function invalid(path: string, message: string): { readonly ok: false } &
  */
 export function encodeKey(key: unknown): Checked<string> {
   // An undefined key is almost always a bug, and all callers with that bug would share one key.
-  if (key === undefined) return invalid('key', 'the key is undefined');
-  return checked('key', () => storable('key', key, canonicalKey(key, true, ENCODED_BYTES_MAX), decodeKey));
+  if (key === undefined) return invalid('key', 'the key is undefined; pass a string, or other plain data');
+  return checked('key', key, () => storable('key', key, canonicalKey(key, true, ENCODED_BYTES_MAX), decodeKey));
 }
 
 /** Decodes a key so that it encodes to the same string again. For example, `float(1)` does not become 1. */
@@ -58,7 +59,7 @@ export function decodeKey(key: string): unknown {
 
 /** Encodes a value and checks its size. `root` names the value in the path of an error. */
 export function encodeValue(value: unknown, root = 'value'): Checked<string> {
-  return checked(root, () => storable(root, value, termToText(value, root, ENCODED_BYTES_MAX), decodeValue));
+  return checked(root, value, () => storable(root, value, termToText(value, root, ENCODED_BYTES_MAX), decodeValue));
 }
 
 /** Decodes the value of a cell into a new copy, which the caller may mutate. Returns null if the cell has no value. */
@@ -79,22 +80,31 @@ export function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== '' && canBeName(name);
 }
 
-function checked<T>(root: string, check: () => Checked<T>): Checked<T> {
+function checked<T>(root: string, given: unknown, check: () => Checked<T>): Checked<T> {
   try {
     return check();
   } catch (error) {
-    if (error === TOO_LARGE) return tooLarge(root, `more than ${VALUE_BYTES_MAX}`);
+    if (error === TOO_LARGE) return tooLarge(root, given, `more than ${VALUE_BYTES_MAX}`);
     if (!hasCode(error, 'not_sendable')) return invalid(root, `the ${root} cannot be read: ${stringOf(error)}`);
-    const { path, message } = error as NotSendableError;
+    const { path, message, details } = error as NotSendableError;
     const here = path.replace(/^(term|key|value|message)/, root);
-    return invalid(here, message.replace(path, here));
+    return invalid(here, message.replace(path, here) + remedyFor(String(details['found'])));
   }
 }
 
-function tooLarge(root: string, bytes: number | string): Checked<never> {
+function remedyFor(found: string): string {
+  if (found === 'an instance of Promise') return ' Await it first.';
+  return found.startsWith('an instance of')
+    ? ' Store its data instead, such as { ...instance } or String(instance).'
+    : '';
+}
+
+function tooLarge(root: string, given: unknown, bytes: number | string): Checked<never> {
+  const path = largestPath(given, root);
+  const where = path === root ? '' : `; most of it is at ${path}`;
   return invalid(
-    root,
-    `the ${root} is too large: it has ${bytes} bytes when encoded, and the limit is ${VALUE_BYTES_MAX}`,
+    path,
+    `the ${root} is too large: it has ${bytes} bytes when encoded, and the limit is ${VALUE_BYTES_MAX}${where}`,
   );
 }
 
@@ -109,7 +119,7 @@ function storable(
   decode: (encoded: string) => unknown,
 ): Checked<string> {
   const bytes = encoded.length;
-  if (bytes > VALUE_BYTES_MAX) return tooLarge(root, bytes);
+  if (bytes > VALUE_BYTES_MAX) return tooLarge(root, given, bytes);
   if (typeof given === 'object' && !ArrayBuffer.isView(given)) {
     if (bytes > ALWAYS_DECODABLE_BYTES) decode(encoded);
     if (hasTooManyPatterns(encoded))

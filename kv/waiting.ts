@@ -57,3 +57,14 @@ export async function awaitDrain(env: Env, timeoutMs: number, drained: () => Pro
     });
   });
 }
+
+/** Resolves to the first `count` results, so that an unresponsive server causes no delay. */
+export function firstOf<T>(requests: readonly Promise<T>[], count: number): Promise<T[]> {
+  return new Promise((resolve, reject) => {
+    const results: T[] = [];
+    const collected = requests.map((request) =>
+      request.then((result) => results.push(result) === count && resolve([...results])),
+    );
+    void Promise.allSettled(collected).then(() => results.length < count && reject(new Error('No quorum answered.')));
+  });
+}

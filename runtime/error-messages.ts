@@ -7,13 +7,17 @@ export const RUNTIME_ERRORS = {
   invalid_argument: ['badarg', '<operation>: <argument> must be <expected>, not <received>.'],
   invalid_target: ['badarg', '<operation>: <argument> must be <expected>, not <received><copies>.'],
   invalid_variable: ['badarg', '<variable> must be <expected>, not <received>.'],
-  unknown_option: ['badarg', '<operation>: there is no option <argument>. The options are <known>.'],
+  unknown_option: ['badarg', '<operation>: there is no option <argument>.<hint> The options are <known>.'],
   misplaced_option: ['badarg', '<operation>: there is no option <argument>. Use listen: { <argument> }.'],
   conflicting_options: ['badarg', '<operation>: <argument> cannot be combined with <other>.'],
   option_requires: ['badarg', '<operation>: <argument> requires <requires>.'],
 
   // Terms
   not_sendable: ['not_sendable', 'Cannot send <found> at <path>. Only plain data, pids, refs and tuples can be sent.'],
+  too_large_to_send: [
+    'not_sendable',
+    'Cannot send a value whose copy would take more than <limit> bytes, a quarter of the heap. Most of it is at <path>. Holes in an array and repeated references count in full. Send it in parts.',
+  ],
   malformed_input: ['bad_frame', 'Malformed input at byte <offset>: <problem>.'],
   invalid_atom: ['badarg', 'Invalid atom: <problem>.'],
   reserved_atom: ['badarg', "'<name>' cannot be used as a name."],

@@ -49,8 +49,11 @@ export class BadArgumentError extends QuorateError {
  */
 export class NotSendableError extends QuorateError {
   readonly path: string;
-  constructor(found: string, path: string) {
-    const { code, message, details } = renderError(RUNTIME_ERRORS, 'not_sendable', { found, path });
+  constructor(found: string | { readonly limit: number }, path: string) {
+    const { code, message, details } =
+      typeof found === 'string'
+        ? renderError(RUNTIME_ERRORS, 'not_sendable', { found, path })
+        : renderError(RUNTIME_ERRORS, 'too_large_to_send', { ...found, path });
     super(code, message, { details });
     this.name = 'NotSendableError';
     this.path = path;
@@ -157,10 +160,26 @@ export function stackOf(thrown: unknown): string {
   return stringOf(thrown instanceof Error ? (thrown.stack ?? thrown) : thrown);
 }
 
-/** Like `String`, but never throws. Applications can throw values whose conversion to a string fails. */
+const READABLE_LENGTH_MAX = 8 * 1024 * 1024;
+const ITEMS_SHOWN_MAX = 100;
+const BITS_SHOWN_MAX = 4096;
+
+/**
+ * Returns the first characters of a string, or only the length of a huge one. Reading any character flattens a string
+ * that was built by concatenation, and the flat string may not fit in the heap.
+ */
+export function clip(text: string, charactersMax: number = READABLE_LENGTH_MAX): string {
+  return text.length > READABLE_LENGTH_MAX ? `<a string of ${text.length} characters>` : text.slice(0, charactersMax);
+}
+
+/** Like `String`, but it never throws, and its result is bounded. Applications can throw any value. */
 export function stringOf(thrown: unknown): string {
   try {
-    return String(thrown);
+    if (ArrayBuffer.isView(thrown) && thrown.byteLength > ITEMS_SHOWN_MAX) return `<${thrown.byteLength} bytes>`;
+    if (typeof thrown === 'bigint' && BigInt.asIntN(BITS_SHOWN_MAX, thrown) !== thrown) return '<a huge integer>';
+    if (!Array.isArray(thrown)) return clip(String(thrown));
+    const items = Array.from({ length: Math.min(thrown.length, ITEMS_SHOWN_MAX) }, (_, i): unknown => thrown[i]);
+    return items.map((item) => (Array.isArray(item) ? '...' : clip(stringOf(item ?? ''), 1000))).join();
   } catch {
     return 'a value that cannot be shown';
   }

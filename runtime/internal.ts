@@ -26,12 +26,15 @@ export {
 } from './errors.ts';
 export { Fifo, FifoSet } from './fifo.ts';
 export { isFileAt, isOverQuota, makeDirectory, openDirectory, syncDirectory } from './files.ts';
+export { HEAP_BYTES_MAX } from './heap.ts';
 export { io, type IoFile } from './io/io.ts';
 export { importHttp } from './imports.ts';
+export { interruptible } from './interruptible.ts';
 export { invalidArgument, invalidType } from './invalid-argument.ts';
 export { knownEvent, notifyListeners } from './listeners.ts';
 export { error, info, logTextOf, warn, type EventOf, type LogTable } from './log-table.ts';
 export { formatLine, logLine, stderrLogger, writeLog, writeOrLose, type LogLine } from './log.ts';
+export { suggestOption } from './nearest-option.ts';
 export { abortWith, onAbort, signalOption, withAnyOf } from './on-abort.ts';
 export { plainLines, plainText } from './plain-text.ts';
 export { addTo, removeFrom } from './sets.ts';
@@ -44,14 +47,16 @@ export { copyInner, copyTerm, isSendable } from './term/copy.ts';
 export { describeValue, textOf } from './term/describe-value.ts';
 export { describeTerm, showSafely } from './term/describe.ts';
 export { equalTerms } from './term/equal.ts';
+export { fitError } from './term/error-fields.ts';
 export { normalizeReason, mayBeThreadEnd } from './term/exit-reason.ts';
 export { addExplanation, explainReason, nameOf, type Explained, type Explanation } from './term/explain.ts';
 export { isPlain, kindOf } from './term/kind.ts';
+export { setField } from './term/set-field.ts';
 export { HASHED_CHARACTERS_MAX, shortened, termKey } from './term/map-keys.ts';
 export { NodeLocal } from './term/node-local.ts';
 export { makePid, placeholderPid, pidCount, pidThread, samePid } from './term/pid.ts';
 export { sameRef } from './term/ref.ts';
-export { assertSendable } from './term/sendable.ts';
+export { assertSendable, largestPath } from './term/sendable.ts';
 export { tuple2, tuple3, tupleOf } from './term/tuple.ts';
 
 // Encoding and decoding of terms
@@ -72,11 +77,14 @@ export {
   WILDCARD_HOSTS,
   isLoopback,
   isOutOfDescriptors,
+  NO_EVENTS,
   type Address,
   type CloseReason,
   type Connection,
   type ConnectionEvents,
 } from './transport/transport.ts';
+export type { LinkKind, Relay } from './transport/relay.ts';
+export type { NodeThread } from './thread/node-thread.ts';
 
 // Node names and discovery
 export { listenWhenFree } from './dist/address-reuse.ts';
@@ -97,7 +105,7 @@ export { currentSelf, isThenable, runAs, runOutside } from './process/context.ts
 export { isCleanExit, type ServerInfo } from './process/crash.ts';
 export { createDeadError, ProcessError, reasonOf } from './process/exit.ts';
 export { unwrapSelf } from './process/targets.ts';
-export { assertAlive, withTurnBudget, flushTo, innerOf } from './process/internal-self.ts';
+export { assertAlive, neverResume, withTurnBudget, flushTo, innerOf } from './process/internal-self.ts';
 export {
   aliasOf,
   requestRefOf,
@@ -139,4 +147,11 @@ export { assertFreeDescriptors, asSystemLimit } from './node/file-descriptors.ts
 export { LogLimit } from './node/log-limit.ts';
 export { createEpmd } from './node/open-directory.ts';
 export { assertHost, assertNodeOptions, NODE_OPTIONS } from './node/options.ts';
-export { addressInName, hasMachineTag, isOnOtherMachine, machineTag, nameOfAddress } from './dist/port-names.ts';
+export {
+  addressInName,
+  hasMachineTag,
+  isOnOtherMachine,
+  isTransientName,
+  machineTag,
+  nameOfAddress,
+} from './dist/port-names.ts';

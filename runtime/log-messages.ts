@@ -222,7 +222,7 @@ export const RUNTIME_LOG: LogTable<RuntimeLogFields> = {
   ),
   other_version: warn(
     (f) =>
-      `Handshake with ${at(f)} failed: the peer runs an incompatible version of quorate. Run the same version on all nodes.`,
+      `Handshake with ${at(f)} failed: the peer runs an incompatible version of quorate. To upgrade, stop all instances, then start the new ones.`,
   ),
   reflected_challenge: warn(
     (f) =>

@@ -1,10 +1,15 @@
 /** `npm run check`: everything that a change must pass. All steps run, even after one has failed. */
-import { spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { repositoryRoot } from './repository.ts';
 import { describeSize } from './size.ts';
 
 const tool = (path: string, ...args: readonly string[]): readonly string[] => [join('node_modules', path), ...args];
+
+/** The tests of code that uses threads, sockets, files, timers and async context, which differ between versions. */
+const NODE_DEPENDENT = ['runtime/', 'supervisors/', 'conformance/', 'kv/node/', 'kv/smoke', 'kv/storage/', 'kv/tools/'];
 
 /** The arguments for Node of each step, with paths relative to the repository. The build has run before. */
 const STEPS: Readonly<Record<string, readonly string[]>> = {
@@ -15,9 +20,11 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   docs: ['docs/site/main.mjs'],
   unit: ['dist/test/run.js'],
   int: ['dist/test/run.js', '--tier', 'int'],
-  node24: ['dist/scripts/node24.js', 'dist/test/run.js'],
+  node24: ['dist/scripts/node24.js', 'dist/test/run.js', '--tier', 'unit', ...NODE_DEPENDENT],
 };
 const NAMES = Object.keys(STEPS);
+/** These steps have no deadlines. They run at the lowest priority, and use the CPU while the tests wait. */
+const BACKGROUND: ReadonlySet<string> = new Set(['lint', 'format', 'knip', 'docs']);
 
 const HELP = `Usage: npm run check -- [--skip] [STEP...]
 
@@ -28,16 +35,41 @@ interface Outcome {
   readonly name: string;
   readonly ok: boolean;
   readonly seconds: number;
+  /** Null if the step has printed its output itself. */
+  readonly output: string | null;
 }
 
-function runStep([name, args]: readonly [string, readonly string[]]): Outcome {
-  console.log(`\n== ${name}`);
+/** The output of a background step is collected, so that it does not mix with the output of the tests. */
+async function runStep(name: string, isInBackground: boolean): Promise<Outcome> {
+  if (!isInBackground) console.log(`\n== ${name}`);
   const startedAt = performance.now();
-  const { status } = spawnSync(process.execPath, args, { cwd: repositoryRoot, stdio: 'inherit' });
-  return { name, ok: status === 0, seconds: (performance.now() - startedAt) / 1000 };
+  const stdio = isInBackground ? 'pipe' : 'inherit';
+  const child = spawn(process.execPath, STEPS[name] ?? [], { cwd: repositoryRoot, stdio });
+  if (isInBackground && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
+  const output: Buffer[] = [];
+  for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk: Buffer) => output.push(chunk));
+  const [status] = (await once(child, 'close')) as [number | null];
+  const seconds = (performance.now() - startedAt) / 1000;
+  return { name, ok: status === 0, seconds, output: isInBackground ? Buffer.concat(output).toString() : null };
 }
 
-function main(args: readonly string[]): number {
+async function runInTurn(names: readonly string[], isInBackground: boolean): Promise<Outcome[]> {
+  const outcomes = [];
+  for (const name of names) outcomes.push(await runStep(name, isInBackground));
+  return outcomes;
+}
+
+/** Without other steps, the background steps run in the foreground. */
+async function runSteps(names: readonly string[]): Promise<Outcome[]> {
+  const foreground = names.filter((name) => !BACKGROUND.has(name));
+  if (foreground.length === 0) return runInTurn(names, false);
+  const background = names.filter((name) => BACKGROUND.has(name));
+  const outcomes = (await Promise.all([runInTurn(foreground, false), runInTurn(background, true)])).flat();
+  for (const { name, output } of outcomes) if (output !== null) console.log(`\n== ${name}\n${output.trimEnd()}`);
+  return outcomes;
+}
+
+async function main(args: readonly string[]): Promise<number> {
   if (args.includes('--help')) {
     console.log(HELP);
     return 0;
@@ -49,9 +81,7 @@ function main(args: readonly string[]): number {
     console.error(`Unknown step ${unknown.join(', ')}.\n\n${HELP}`);
     return 2;
   }
-  const outcomes = Object.entries(STEPS)
-    .filter(([name]) => names.length === 0 || names.includes(name) !== skips)
-    .map(runStep);
+  const outcomes = await runSteps(NAMES.filter((name) => names.length === 0 || names.includes(name) !== skips));
   console.log(`\n== check on Node ${process.version}`);
   for (const { name, ok, seconds } of outcomes) {
     console.log(`${ok ? 'ok    ' : 'FAILED'} ${name.padEnd(8)} ${seconds.toFixed(1)} s`);
@@ -60,4 +90,4 @@ function main(args: readonly string[]): number {
   return outcomes.every(({ ok }) => ok) ? 0 : 1;
 }
 
-process.exitCode = main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2));

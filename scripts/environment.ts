@@ -1,4 +1,5 @@
 /** The environment variables for tests. Tests start thousands of OS processes, so startup time matters. */
+import { PLATFORMS } from '../kv/node/modes/surroundings.ts';
 
 const CERTIFICATES = 'NODE_EXTRA_CA_CERTS';
 const SAVED_CERTIFICATES = `TESTS_${CERTIFICATES}`;
@@ -17,8 +18,9 @@ export function forTests(cache: string): NodeJS.ProcessEnv {
     // Idle BEAM schedulers would otherwise busy-wait on cores that other tests need.
     ERL_AFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     ...rest,
-    // On a CI runner in a pod, local mode would be refused.
-    KUBERNETES_SERVICE_HOST: undefined,
+    // On a CI runner in a container or a pod, a start without a mode would be refused.
+    NODE_ENV: 'test',
+    ...Object.fromEntries(Object.keys(PLATFORMS).map((variable) => [variable, undefined])),
   };
 }
 

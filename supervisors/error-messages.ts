@@ -11,10 +11,6 @@ export const OTP_ERRORS = {
     'noconnection',
     '<operation> got no reply: the connection to <node> was lost or never established.',
   ],
-  call_not_listening: [
-    'noconnection',
-    '<operation> was not sent: <node> runs on another machine and accepts no connections. Start all instances with the option listen.',
-  ],
   calling_self: [
     'calling_self',
     '<operation> failed: a process cannot call itself. Its timer and socket callbacks count as the process; wrap the call in run(() => ...).',
@@ -73,6 +69,14 @@ export const OTP_ERRORS = {
   agent_thread: [
     'badarg',
     'Agent.start does not accept a thread, because its function cannot be sent. Start the agent from a process on that thread.',
+  ],
+  agent_operation_twice: [
+    'badarg',
+    'Agent.operation: <name> is already defined. Define each operation once, at the top of a module.',
+  ],
+  agent_operation_unknown: [
+    'notsup',
+    "Agent: the operation <name> is not defined on the agent's node. Call Agent.operation in every instance.",
   ],
   agent_not_registered: [
     'notsup',

@@ -4,8 +4,8 @@ import { atom, tuple } from '../../runtime/index.ts';
 import { GenServer } from '../../supervisors/index.ts';
 import type { BenchCase, Ratio, Samples, Size, Variant } from '../case.ts';
 import { DEFAULTS, memberName, startCluster, type Cluster } from '../load/cluster.ts';
-import { registerCounters, type Counter } from '../load/counters.ts';
-import { driveWarm, type Load } from '../load/drive.ts';
+import { driveCounter, registerCounters, type Counter } from '../load/counters.ts';
+import { driveCount, driveWarm, type Load } from '../load/drive.ts';
 import { CALLERS } from '../load/levels.ts';
 import { missingPostgres, startPool, startPostgres } from '../load/postgres.ts';
 import { usedBytes } from '../measure.ts';
@@ -51,16 +51,6 @@ async function findKeys(counters: Actors<Counter>, hosts: number): Promise<Map<s
   return find();
 }
 
-/** Fails unless every call has incremented the counter exactly once. */
-async function driveCounter(size: Size, callers: number, increment: () => Promise<number | undefined>): Promise<Load> {
-  let calls = 0;
-  const load = await driveWarm(size, callers, () => (calls++, increment()));
-  const count = await increment();
-  if (count !== calls + 1)
-    throw new Error(`increments were lost or repeated: the counter is ${count} after ${calls + 1} calls`);
-  return load;
-}
-
 /** The actor is on another node than its callers, as a database would be. */
 function driveActor({ size, counters, keys }: Setup, callers: number): Promise<Load> {
   return driveCounter(size, callers, () => counters.get(keys.get(memberName(2)) as string).increment());
@@ -101,11 +91,7 @@ async function measureActivation({ size, counters }: Setup): Promise<Samples> {
 /** Resolves to the keys. */
 async function activate(counters: Actors<Counter>, prefix: string, count: number): Promise<string[]> {
   const keys = Array.from({ length: count }, (_, i) => `${prefix} ${i}`);
-  const remaining = keys.values();
-  const caller = async (): Promise<void> => {
-    for (const key of remaining) await counters.get(key).increment();
-  };
-  await Promise.all(Array.from({ length: CALLERS }, caller));
+  await driveCount(count, CALLERS, (i) => counters.get(keys[i] as string).increment());
   return keys;
 }
 

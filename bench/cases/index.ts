@@ -1,6 +1,10 @@
 /** Lists all benchmark cases in the order in which they run. */
 import type { BenchCase } from '../case.ts';
+import { actorMessageCases } from './actor-messages.bench.ts';
+import { actorRestartCase } from './actor-restart.bench.ts';
+import { actorStorageCases } from './actor-storage.bench.ts';
 import { actorCases } from './actors.bench.ts';
+import { backupCase } from './backup.bench.ts';
 import { callCases } from './call.bench.ts';
 import { codecCase } from './codec.bench.ts';
 import { exitsCase } from './exits.bench.ts';
@@ -8,8 +12,12 @@ import { farCallCases } from './far-call.bench.ts';
 import { largeStoreCases } from './large-store.bench.ts';
 import { lockCases } from './locks.bench.ts';
 import { killedCase } from './killed.bench.ts';
+import { matrixCases } from './matrix.bench.ts';
 import { memoryCase, millionCase } from './memory.bench.ts';
+import { pageCases } from './pages.bench.ts';
 import { pingPongCase } from './ping-pong.bench.ts';
+import { postgresCases } from './postgres.bench.ts';
+import { relayCase } from './relay.bench.ts';
 import { restartCase } from './restart.bench.ts';
 import { scalingCase } from './scaling.bench.ts';
 import { spawnCase } from './spawn.bench.ts';
@@ -32,11 +40,19 @@ export const benchCases: readonly BenchCase[] = [
   threadCase,
   wireCase,
   startCase,
+  ...matrixCases,
   ...storeCases,
   killedCase,
   ...largeStoreCases,
   ...lockCases,
   ...actorCases,
+  ...actorMessageCases,
+  ...actorStorageCases,
+  actorRestartCase,
+  ...postgresCases,
+  relayCase,
+  ...pageCases,
+  backupCase,
 ];
 
 /** Returns a case that runs only the given variants. */

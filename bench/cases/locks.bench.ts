@@ -41,19 +41,21 @@ type Start = () => Promise<LockService>;
 
 const ours: Start = () => startOurs(IN_MEMORY, 'exclusive');
 
-/**
- * Returns a variant that acquires and releases locks in a loop. Every caller has its own key, so it never waits for a
- * lock.
- */
-function cycles(name: string, start: () => Promise<LockCycles>, missing: Variant['missing'] = () => null): Variant {
-  const run = async (size: Size): Promise<Samples> => {
-    const service = await start();
-    const samples = await driveLevels(size, (_i, caller) => service.cycle(`lock ${caller}`, caller));
-    await service.stop();
-    return samples;
+/** Returns the variants that acquire and release free locks in a loop. */
+const cyclesOn =
+  (keyOf: (i: number, caller: number) => string) =>
+  (name: string, start: () => Promise<LockCycles>, missing: Variant['missing'] = () => null): Variant => {
+    const run = async (size: Size): Promise<Samples> => {
+      const service = await start();
+      const samples = await driveLevels(size, (i, caller) => service.cycle(keyOf(i, caller), caller));
+      await service.stop();
+      return samples;
+    };
+    return { name, missing, run };
   };
-  return { name, missing, run };
-}
+
+const cycles = cyclesOn((_i, caller) => `lock ${caller}`);
+const newCycles = cyclesOn((i) => `lock ${i}`);
 
 async function driveUpdates(size: Size, shape: ClusterShape, callers: number): Promise<readonly number[]> {
   const cluster = await startCluster(shape);
@@ -143,6 +145,18 @@ export const lockCases: readonly BenchCase[] = [
       ...levelRatios('quorate', 'floor', 'etcd', 'postgres', 'redlock'),
       { figure: `rate@${CALLERS}`, of: 'quorate, memory', to: 'updates, memory' },
     ],
+    passes: 2,
+  },
+  {
+    name: 'locks/new',
+    about: 'acquire and release a lock with a new key',
+    figures: LEVEL_FIGURES,
+    variants: [
+      newCycles('quorate', () => startOurs(DEFAULTS, 'exclusive')),
+      newCycles('postgres', startRowLocks, missingPostgres),
+      newCycles('redlock', () => startRedlock(DURABLE), missingRedis),
+    ],
+    ratios: levelRatios('quorate', 'postgres', 'redlock'),
     passes: 2,
   },
   {

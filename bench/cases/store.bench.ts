@@ -23,6 +23,7 @@ import { missingPostgres } from '../load/postgres.ts';
 import { DURABLE, missingRedis } from '../load/redis.ts';
 import {
   otherStores,
+  SET_AND_GET,
   startEtcdStore,
   startOurStore,
   startPostgresStore,
@@ -85,8 +86,8 @@ function bareRounds(rounds: number): Variant {
   return { name: 'floor', run };
 }
 
-function ours(name: string, drive: typeof driveGets, shape: ClusterShape): Variant {
-  return { name, run: (size) => drive(size, () => startOurStore(shape)) };
+function ours(name: string, drive: typeof driveGets, shape: ClusterShape, calls?: typeof SET_AND_GET): Variant {
+  return { name, run: (size) => drive(size, () => startOurStore(shape, calls)) };
 }
 
 function singleServers(drive: typeof driveGets): Variant[] {
@@ -102,10 +103,12 @@ export const storeCases: readonly BenchCase[] = [
   {
     ...common,
     name: 'kv/durable',
-    about: 'puts of new keys, synced before the reply: one Paxos round; the floor is three bare durable copies',
+    about:
+      'kv.set and PaxosKV.put of new keys, synced before the reply; a put is one Paxos round; the floor is three bare durable copies',
     variants: [
-      ours('quorate', drivePuts, DEFAULTS),
-      ours('quorate, one thread', drivePuts, ONE_THREAD),
+      ours('quorate', drivePuts, DEFAULTS, SET_AND_GET),
+      ours('quorate, put', drivePuts, DEFAULTS),
+      ours('quorate, put, one thread', drivePuts, ONE_THREAD),
       { name: 'floor', run: (size) => drivePuts(size, () => startCopies(createDirectory())) },
       ...otherStores(drivePuts),
       ...singleServers(drivePuts),
@@ -118,7 +121,7 @@ export const storeCases: readonly BenchCase[] = [
     name: 'kv/read',
     about: 'linearizable reads; the floor is one bare round trip to a majority',
     variants: [
-      ours('quorate', driveGets, DEFAULTS),
+      ours('quorate', driveGets, DEFAULTS, SET_AND_GET),
       bareRounds(1),
       { name: 'etcd', missing: missingEtcd, run: (size) => driveGets(size, startEtcdStore) },
       ...singleServers(driveGets),

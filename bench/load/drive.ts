@@ -3,7 +3,7 @@ import type { Size } from '../case.ts';
 import { quantileOf, sortNumbers } from '../statistics.ts';
 
 /** Code that runs once per event loop turn is optimized only after thousands of turns. */
-const WARMUP_MS = 5000;
+export const WARMUP_MS = 5000;
 const MEASURE_MS = 2000;
 /** A measurement is divided into this many throughput samples. */
 const WINDOWS = 6;
@@ -45,6 +45,15 @@ export async function driveFor(lengthMs: number, callers: number, request: Reque
   };
   await Promise.all(Array.from({ length: callers }, (_, caller) => loop(caller)));
   return done;
+}
+
+/** Performs the requests from 0 to `count - 1` with concurrent callers. */
+export async function driveCount(count: number, callers: number, request: Request): Promise<void> {
+  let next = 0;
+  const loop = async (caller: number): Promise<void> => {
+    while (next < count) await request(next++, caller);
+  };
+  await Promise.all(Array.from({ length: callers }, (_, caller) => loop(caller)));
 }
 
 interface Completed {

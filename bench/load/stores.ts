@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { PaxosKV, startQuorate } from '../../kv/index.ts';
+import { kv, PaxosKV, startQuorate } from '../../kv/index.ts';
 import type { Samples, Size, Variant } from '../case.ts';
 import { startCluster, type ClusterShape } from './cluster.ts';
 import { missingEtcd, startEtcd } from './etcd.ts';
-import { startPool } from './postgres.ts';
+import { PLAIN_TABLE, plainStore, startPool } from './postgres.ts';
 import { DURABLE, missingRedis, startRedis, type Redis } from './redis.ts';
 
 export interface Store {
@@ -21,7 +21,9 @@ export interface ReplicatedStore extends Store {
   kill(): Promise<void> | void;
 }
 
-const ours: Pick<Store, 'put' | 'get'> = {
+type Calls = Pick<Store, 'put' | 'get'>;
+
+const ours: Calls = {
   async put(key, value) {
     const result = await PaxosKV.put(key, value);
     if (!result.ok || result.value !== value)
@@ -33,9 +35,15 @@ const ours: Pick<Store, 'put' | 'get'> = {
   },
 };
 
-export async function startOurStore(shape: ClusterShape): Promise<ReplicatedStore> {
+/** The calls that the README teaches. */
+export const SET_AND_GET: Calls = {
+  put: async (key, value) => void (await kv.set(key, value)),
+  get: (key) => kv.get(key),
+};
+
+export async function startOurStore(shape: ClusterShape, calls: Calls = ours): Promise<ReplicatedStore> {
   const cluster = await startCluster(shape);
-  return { ...ours, kill: () => cluster.kill(), stop: () => cluster.stop() };
+  return { ...calls, kill: () => cluster.kill(), stop: () => cluster.stop() };
 }
 
 function startServers(): Promise<Redis[]> {
@@ -69,14 +77,7 @@ export async function startEtcdStore(): Promise<ReplicatedStore> {
 }
 
 export async function startPostgresStore(): Promise<Store> {
-  const pool = await startPool('kv (key text PRIMARY KEY, value text)');
-  const upsert = { name: 'put', text: 'INSERT INTO kv VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2' };
-  const select = { name: 'get', text: 'SELECT value FROM kv WHERE key = $1' };
-  return {
-    put: async (key, value) => void (await pool.query({ ...upsert, values: [key, value] })),
-    get: async (key) => (await pool.query<{ value: string }>({ ...select, values: [key] })).rows[0]?.value,
-    stop: () => pool.end(),
-  };
+  return plainStore(await startPool(PLAIN_TABLE));
 }
 
 export async function startRedisStore(settings: readonly string[]): Promise<Store> {

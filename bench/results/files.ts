@@ -13,7 +13,7 @@ import { readRows } from './rows.ts';
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url));
 
 /** Resolves to the path of RESULTS.md. A smoke run writes to a temporary directory, because its figures are useless. */
-export async function saveResults(report: Report): Promise<string> {
+export async function saveResults(report: Report, beside?: Report): Promise<string> {
   const root = report.smoke ? mkdtempSync(join(tmpdir(), 'quorate-results-')) : REPOSITORY;
   mkdirSync(join(root, 'bench'), { recursive: true });
   const date = new Date().toISOString().slice(0, 10);
@@ -22,6 +22,7 @@ export async function saveResults(report: Report): Promise<string> {
     processor: cpus()[0]?.model.trim() ?? 'unknown CPU',
     versions: readVersions(),
     ...report,
+    ...(beside !== undefined && { beside }),
   };
   await writeFormatted(root, 'bench/results.json', JSON.stringify(results));
   await renderResults(root);

@@ -1,12 +1,15 @@
 /** Generates the text of RESULTS.md and the performance table of the README. */
 import { formatFooter, type Report } from '../report.ts';
-import { COLUMNS, describePeer, PASSES, readRows, round, type Column, type RowResult } from './rows.ts';
+import { matrixLosses, readMatrix } from './matrix.ts';
+import { COLUMNS, describePeer, readOurs, readRows, round, type Column, type RowResult } from './rows.ts';
 
 export interface Results extends Report {
   readonly date: string;
   readonly processor: string;
   /** The name and version of each peer. */
   readonly versions: readonly string[];
+  /** quorate's figures on another version of Node.js. */
+  readonly beside?: Report;
 }
 
 const METHOD = `## What is measured
@@ -16,7 +19,7 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 
 | Column | Setup |
 | - | - |
-| etcd | Three members. Locks share one lease, so a lock cycle takes two writes. |
+| etcd | Three members. Locks share one lease, so a cycle takes two writes. |
 | Postgres | One server without replication, with a connection per caller. A write is a prepared upsert, and a lock is a row with an expiry time. |
 | Redis | One server without replication, with \`appendfsync always\`. |
 | Redlock | Three Redis servers with \`appendfsync always\`. |
@@ -24,9 +27,10 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 | Not durable | Redis and Redlock without persistence, and Postgres advisory locks. A server restart loses the data or the lock. |
 | Floor | The messages and syncs of three Node.js processes, without any logic. |
 
-- A write stores a short value under a new key. quorate uses \`PaxosKV.put\`, which takes one Paxos round.
+- A write stores a short value under a new key. quorate uses \`kv.set\`, which takes two round trips for a new key.
 - A read fetches one of 1,000 keys. Reads from quorate and etcd are linearizable.
-- A lock cycle acquires and releases a free lock. Each caller has its own key.
+- A lock row acquires and releases a free lock. With the same key, each caller repeats its own key, so the lock
+  [stays with its node](../docs/guides/locks.md#order-of-waiters) and most cycles need no write. With a new key, every cycle writes twice.
 - The durable actor is one counter on another node, and every call increments it. Postgres runs \`UPDATE ... RETURNING\` on one row.
 - A call is a \`GenServer.call\` from one of 100 callers. Calls do not touch the disk in either system.
 
@@ -40,23 +44,39 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 ## Reproducing the results
 
 Install etcd, Postgres, Redis and Erlang/OTP, and run \`npm run bench -- --results\`.
+With \`--beside NODE\`, it then measures quorate again with that executable.
 The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
 All systems store their data in the temporary directory. If that directory is in memory, set \`TMPDIR\` to a directory on a disk.
 \`npm run bench\` measures only quorate and needs only Node.js. \`npm run bench -- --help\` lists the other cases.
 `;
 
+const MATRIX_METHOD = `A cell has the rate of 64 callers, which are spread over three instances, and the p50 latency of a single caller.
+Each rate is measured for one second, after two seconds of warm-up.
+Redis mode uses three servers with \`appendfsync always\`.
+Plain Postgres is a prepared upsert, or an advisory lock, which is not durable.
+
+These calls can be more than five times slower than on own keys:
+
+- **100 KB values** are limited by copying and syncing bytes.
+- **A lock with a new key** takes two writes, while a lock that stays takes almost none.
+- **A lock with one key** has one holder at a time, and each hand-over between instances takes a write and a notice.
+- **\`kv.set\` of one key** takes a write for each call, one after another, and the instances compete for the key. Only \`kv.update\` is combined.`;
+
 export function formatResults(results: Results): string {
   const rows = readRows(results);
+  const { beside } = results;
+  const others = beside === undefined ? [] : [[`On Node ${beside.node}`, ...readOurs(beside)]];
   const table = formatTable([
-    ['Operation', 'quorate', ...COLUMNS, 'Floor'],
-    ...rows.map((row) => [
+    ['Operation', 'quorate', ...others.map(([title = '']) => title), ...COLUMNS, 'Floor'],
+    ...rows.map((row, i) => [
       row.label,
       `**${row.ours}**`,
+      ...others.map((column) => column[i + 1] ?? ''),
       ...COLUMNS.map((column) => formatCell(row, column)),
       row.floor,
     ]),
   ]);
-  const losses = rows.flatMap(formatLoss);
+  const losses = [...rows.flatMap(formatLoss), ...matrixLosses(results)];
   return `# Benchmark results
 
 ${table}
@@ -66,7 +86,13 @@ Latencies are measured with one caller. Writes and locks are synced to disk befo
 ![Speed of quorate relative to each of the other systems](results.svg)
 
 The figures come from one run on ${results.date} (${results.processor}) with ${results.versions.join(', ')}.
-${formatFooter(results, `Each figure is the median of ${PASSES} passes that run for several seconds each, including the warm-up.`).join('\n')}
+${formatFooter(results, 'Each figure comes from one pass of several seconds, including the warm-up.').join('\n')}
+
+## Every call in every mode
+
+${formatTable(readMatrix(results))}
+
+${MATRIX_METHOD}
 
 ## Where quorate loses
 

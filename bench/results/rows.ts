@@ -3,8 +3,6 @@ import type { BenchCase } from '../case.ts';
 import { selectVariants } from '../cases/index.ts';
 import type { Report } from '../report.ts';
 
-export const PASSES = 2;
-
 export const COLUMNS = ['etcd', 'Postgres', 'Redis', 'Redlock', 'BEAM', 'Not durable'] as const;
 export type Column = (typeof COLUMNS)[number];
 
@@ -26,12 +24,13 @@ interface Row {
 const ETCD: Peer = { variant: 'etcd', column: 'etcd' };
 const POSTGRES: Peer = { variant: 'postgres', column: 'Postgres' };
 const REDIS: Peer = { variant: 'redis', column: 'Redis' };
+const REDLOCK: Peer = { variant: 'redlock', column: 'Redlock' };
 const BEAM: Peer = { variant: 'beam', column: 'BEAM' };
 
-function atBothLevels(operation: string, caseName: string, peers: readonly Peer[]): Row[] {
+function atBothLevels(operation: string, caseName: string, peers: readonly Peer[], hasFloor = true): Row[] {
   return [
-    { label: `${operation}, 64 callers`, caseName, figure: 'rate@64', peers, hasFloor: true },
-    { label: `${operation}, p50 latency`, caseName, figure: 'p50@1', peers, hasFloor: true },
+    { label: `${operation}, 64 callers`, caseName, figure: 'rate@64', peers, hasFloor },
+    { label: `${operation}, p50 latency`, caseName, figure: 'p50@1', peers, hasFloor },
   ];
 }
 
@@ -43,13 +42,14 @@ const ROWS: readonly Row[] = [
     { variant: 'redis, not durable', column: 'Not durable', name: 'Redis' },
   ]),
   ...atBothLevels('Read', 'kv/read', [ETCD, POSTGRES, REDIS]),
-  ...atBothLevels('Lock cycle', 'locks/cycles', [
+  ...atBothLevels('Lock, same key', 'locks/cycles', [
     ETCD,
     POSTGRES,
-    { variant: 'redlock', column: 'Redlock' },
+    REDLOCK,
     { variant: 'redlock, not durable', column: 'Not durable', name: 'Redlock' },
     { variant: 'postgres, not durable', column: 'Not durable', name: 'advisory lock' },
   ]),
+  ...atBothLevels('Lock, new key', 'locks/new', [POSTGRES, REDLOCK], false),
   {
     label: 'Durable actor, 64 callers',
     caseName: 'actors/hot',
@@ -77,28 +77,44 @@ export interface RowResult {
 }
 
 /** Returns the cases with only the variants that the rows show. */
-export function resultCases(): BenchCase[] {
+export function rowCases(isOursOnly = false): BenchCase[] {
   const rowsByCase = new Map(ROWS.map((row) => [row.caseName, row]));
-  return [...rowsByCase.values()].map(({ caseName, peers, hasFloor = false }) =>
-    selectVariants(
-      caseName,
-      ['quorate', ...peers.map(({ variant }) => variant), ...(hasFloor ? ['floor'] : [])],
-      PASSES,
-    ),
-  );
+  return [...rowsByCase.values()].map(({ caseName, peers, hasFloor = false }) => {
+    const others = [...peers.map(({ variant }) => variant), ...(hasFloor ? ['floor'] : [])];
+    return selectVariants(caseName, ['quorate', ...(isOursOnly ? [] : others)], 1);
+  });
+}
+
+export interface Reading {
+  /** Higher is faster, both for rates and for latencies. */
+  readonly speed: number;
+  readonly value: string;
+}
+
+export function findFigure(report: Report, caseName: string, variant: string, figure: string): Reading | undefined {
+  const variants = report.cases.find(({ name }) => name === caseName)?.variants;
+  const found = variants?.find(({ name }) => name === variant)?.figures[figure];
+  if (found === undefined) return undefined;
+  const { unit, median } = found;
+  return unit === 'us'
+    ? { speed: 1 / median, value: `${round(median / 1000)} ms` }
+    : { speed: median, value: `${round(median)}/s` };
+}
+
+export function readFigure(report: Report, caseName: string, variant: string, figure: string): Reading {
+  const found = findFigure(report, caseName, variant, figure);
+  if (found === undefined) throw new Error(`The report has no ${figure} for ${variant} in ${caseName}.`);
+  return found;
+}
+
+/** Returns only quorate's figure of each row. */
+export function readOurs(report: Report): string[] {
+  return ROWS.map(({ caseName, figure }) => readFigure(report, caseName, 'quorate', figure).value);
 }
 
 export function readRows(report: Report): RowResult[] {
   return ROWS.map(({ label, caseName, figure, peers, hasFloor = false }) => {
-    const read = (variant: string): { speed: number; value: string } => {
-      const variants = report.cases.find(({ name }) => name === caseName)?.variants;
-      const found = variants?.find(({ name }) => name === variant)?.figures[figure];
-      if (found === undefined) throw new Error(`The report has no ${figure} for ${variant} in ${caseName}.`);
-      const { unit, median } = found;
-      return unit === 'us'
-        ? { speed: 1 / median, value: `${round(median / 1000)} ms` }
-        : { speed: median, value: `${round(median)}/s` };
-    };
+    const read = (variant: string): Reading => readFigure(report, caseName, variant, figure);
     const ours = read('quorate');
     return {
       label,

@@ -10,6 +10,7 @@ x-app: &app
     interval: 5s
     start_period: 60s
   environment:
+    NODE_ENV: production
     QUORATE_PEERS: app1:4370,app2:4370,app3:4370
     QUORATE_COOKIE_FILE: /run/secrets/cookie
     QUORATE_DATA_DIR: /state

@@ -1,286 +1,316 @@
-/**
- * The process of one active actor. It claims the actor, runs its calls in order, and releases it when it is idle.
- *
- * A call runs without waiting for the write of the previous one. Its reply waits until everything that ran before is
- * durable. If a write fails, the process exits, and the callers resend their calls to the next activation.
- */
-import { Exit, isPid, tuple, type Pid } from '../../runtime/index.ts';
-import { Fifo, innerOf, messageOf, type LocalProcess } from '../../runtime/internal.ts';
+/** The process of one active actor. It claims the actor, gives out its turns, and releases it when it is idle. */
+import { Exit, tuple, type Pid } from '../../runtime/index.ts';
+import { Fifo, FifoSet, innerOf, afterTurn, type LocalProcess } from '../../runtime/internal.ts';
 import { asStoreError, type StoreError } from '../errors.ts';
-import { coordinationError } from '../coordination/error-messages.ts';
-import type { LockHold } from '../coordination/locks/hold.ts';
-import { log } from '../coordination/log-messages.ts';
-import { toSentError } from '../coordination/lock-server/messages.ts';
+import { decodeValue } from '../key.ts';
+import { within } from '../waiting.ts';
+import { ActiveActor, type Turns } from './active-actor.ts';
+import type { ActorHost } from './actor-parts.ts';
+import type { Capacity, Resident } from './capacity.ts';
+import type { Job } from './committer.ts';
+import { cycleError, followProbe, type ProbedActor } from './cycles.ts';
+import { timerBytes } from './encode-state.ts';
+import { actorError } from './error-messages.ts';
 import { ActivationInfo } from './inspection.ts';
-import { ActorInstance, type Invocation } from './instance.ts';
-import { failed, hasReturned, labelOf, PID, returned, valueOf, WAKE } from './messages.ts';
-import type { ActorAnswer, ActorCall, Outcome } from './messages.ts';
-import { CALL_MS_MAX, type Definition } from './options.ts';
-import { Ownership, type Owner } from './ownership.ts';
-import type { ActorRecord, ActorTimer } from './record.ts';
+import type { Notice } from './mail/courier.ts';
+import {
+  done,
+  failed,
+  labelOf,
+  NOTICE,
+  PROBE,
+  refused,
+  returned,
+  WAKE,
+  type ActorAnswer,
+  type ActorCall,
+  type Outcome,
+} from './messages.ts';
+import { Ownership } from './ownership.ts';
+import type { ClassProfile } from './profile.ts';
+import { ActorRecord } from './record.ts';
+import { isRestoring } from './restoring.ts';
+import type { Transaction } from './transaction.ts';
 
-export interface ActivationHost extends Owner {
+export interface ActivationHost extends ActorHost {
   readonly process: LocalProcess;
-  readonly definition: Definition;
-  readonly hold: LockHold;
-  reply(call: ActorCall, answer: ActorAnswer): void;
-  retry(call: ActorCall, mayHaveRun: boolean): void;
-  onEnded(key: string): void;
+  readonly profile: ClassProfile;
+  readonly capacity: Capacity;
+  /** The activations that have claimed their actors. */
+  readonly claimants: Set<Activation>;
+  onEnded(key: string, hasUnreadMail: boolean): void;
 }
 
-interface Job {
-  readonly call: ActorCall;
-  readonly deadlineMs: number;
-  answer: ActorAnswer | null;
+/** A turn that the activation has asked for itself. */
+interface Chore {
+  /** Returns a promise only if the work has to wait. */
+  run(): unknown;
+  reject(error: unknown): void;
 }
 
 /** How long a retiring activation continues with the calls that it had queued. The others go to its successor. */
 const BACKLOG_MS = 1000;
-/** A wake-up starts timers for this long. The others wait for the next one, so that writes and calls get their turn. */
-const WAKEUP_MS = 100;
-const TIMER_RETRY_MS_MIN = 1000;
-const TIMER_RETRY_MS_MAX = 600_000;
+/** How long a retiring activation waits for its work in the background. Its successor finishes the rest. */
+const QUIET_MS = 250;
 const IDLE = Symbol('idle');
 
-export class Activation {
+export class Activation implements Resident, Turns, ProbedActor {
   /** True after the activation has answered its last call. */
   isReleasing = false;
+  readonly key: string;
+  readonly self: LocalProcess;
   readonly #host: ActivationHost;
-  readonly #key: string;
-  readonly #self: LocalProcess;
-  readonly #ownership: Ownership;
-  readonly #queue = new Fifo<Job>();
-  /** The calls that have started and have no reply yet, in order. */
-  readonly #started: Job[] = [];
-  #queued = 0;
-  #record!: ActorRecord;
-  #instance: ActorInstance | null = null;
-  #flushing: Promise<void> | null = null;
+  readonly #queue = new FifoSet<Job>();
+  #chores: Fifo<Chore> | null = null;
+  /** The calls that run outside the turns, with the promises of their replies. */
+  #aside: Map<ActorCall, Promise<void>> | null = null;
+  #claimed: ActiveActor | null = null;
+  /**
+   * Calls and chores alternate, so that neither starves the other. A chore that does not wait keeps the turn, because
+   * a step of the deliverer can end with hundreds of chores that do nothing.
+   */
+  #isChoreNext = false;
   #isWaiting = false;
-  #wasWoken = false;
   /** Set when the activation retires: the number of queued calls that it may still start, and the deadline for that. */
   #backlog: { calls: number; readonly untilMs: number } | null = null;
-  #otherOwner: Pid | null = null;
+  /** The answer to all calls if the actor cannot run here. */
+  #redirect: ActorAnswer | null = null;
 
   constructor(host: ActivationHost, key: string) {
     const { at, process } = host;
     this.#host = host;
-    this.#key = key;
-    this.#ownership = new Ownership(host, key);
-    this.#self = at.find(at.spawn(() => this.#run(), { link: true }, process)) as LocalProcess;
-    this.#self.onEnd = () => this.#onEnd();
+    this.key = key;
+    this.self = at.find(
+      at.spawn(() => this.#run().catch((error: unknown) => this.fail(error)), { link: true }, process),
+    ) as LocalProcess;
+    this.self.onEnd = () => this.#onEnd();
   }
 
   get pid(): Pid {
-    return this.#self.pid;
+    return this.self.pid;
   }
 
-  enqueue(call: ActorCall): void {
-    const refusal = this.#refusalOf(call);
-    if (refusal !== null) return this.#host.reply(call, { kind: 'refused', error: toSentError(refusal) });
-    this.#queue.push({ call, deadlineMs: this.#host.at.env.now() + call.timeoutMs, answer: null });
-    this.#queued += 1;
+  get label(): string {
+    return labelOf(this.#host.type, this.key);
+  }
+
+  get running(): Transaction | null {
+    return this.#claimed?.instance.transaction ?? null;
+  }
+
+  get isRetiring(): boolean {
+    return this.#backlog !== null;
+  }
+
+  perform<T>(work: () => T | Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const run = (): unknown => {
+        const result = work();
+        return result instanceof Promise ? result.then(resolve) : resolve(result);
+      };
+      if (this.isRetiring || !this.self.alive) throw (this.#claimed as ActiveActor).endedError();
+      (this.#chores ??= new Fifo()).push({ run, reject });
+      this.#resume();
+    });
+  }
+
+  enqueue(call: ActorCall, deadlineMs: number): void {
+    if (call.method === PROBE) return void this.#answerProbe(call);
+    const isAside = this.#isAside(call);
+    // A read-only method needs a turn only to open the actor.
+    const refusal = isAside && this.#claimed?.instance.isOpen === true ? null : this.#refusalOf(call);
+    if (refusal !== null) return this.#host.reply(call, refused(refusal));
+    if (isAside) return this.#runAside(call);
+    this.#queue.add({ call, deadlineMs, answer: null });
     this.#resume();
+  }
+
+  findQueued(matches: (call: ActorCall) => boolean): ActorCall | undefined {
+    for (const { call } of this.#queue) if (matches(call)) return call;
+    return undefined;
+  }
+
+  refuseQueued(call: ActorCall, error: StoreError): void {
+    for (const job of this.#queue)
+      if (job.call === call && this.#queue.delete(job)) this.#host.reply(call, refused(error));
   }
 
   /** Finishes the running call, releases the actor and exits. */
   retire(): void {
-    this.#backlog ??= { calls: this.#queued, untilMs: this.#host.at.env.now() + BACKLOG_MS };
+    this.#backlog ??= { calls: this.#queue.size, untilMs: this.#host.at.env.now() + BACKLOG_MS };
     this.#resume();
   }
 
   end(reason: unknown): void {
-    innerOf(this.#self).end(reason);
+    innerOf(this.self).end(reason);
+  }
+
+  fail(error: unknown): undefined {
+    this.end(tuple(Exit.shutdown, asStoreError(error).message));
+  }
+
+  reportSize(): void {
+    const { record, instance } = this.#claimed as ActiveActor;
+    const stateBytes = Math.max(instance.stateBytes, record.state?.length ?? 0);
+    this.#host.capacity.onUsed(
+      this,
+      stateBytes,
+      record.results.bytes + record.rows.bytes + record.ledger.bytes + timerBytes(record.timers),
+    );
+  }
+
+  async #answerProbe(probe: ActorCall): Promise<void> {
+    const cycle = await followProbe(this, probe.path ?? [], this.#host.at.env.systemTime());
+    this.#host.reply(probe, done(cycle === null ? returned(PROBE, null) : failed(cycle)));
   }
 
   #refusalOf({ method, path = [] }: ActorCall): StoreError | null {
-    const { type, definition } = this.#host;
-    const callId = this.#instance?.runningCallId;
+    const { type, profile } = this.#host;
+    const callId = this.running?.callId;
     const start = path.findIndex((step) => step.callId === callId);
-    if (start !== -1) {
-      const labels = [...path.slice(start).map(({ label }) => label), labelOf(type, this.#key, method)];
-      return coordinationError('actor_cycle', 'not-applied', { cycle: labels.join(' -> ') });
-    }
-    const limit = definition.queueMax;
-    if (this.#queued < limit || method === WAKE) return null;
-    return coordinationError('actor_overloaded', 'not-applied', { actor: labelOf(type, this.#key), limit });
+    if (start !== -1) return cycleError([...path.slice(start), { label: labelOf(type, this.key, method) }]);
+    const limit = profile.definition.queueMax;
+    if (this.#queue.size < limit || method === WAKE || method === NOTICE) return null;
+    return actorError('actor_overloaded', 'not-applied', { actor: this.label, limit });
   }
 
   #resume(): void {
-    if (this.#isWaiting) this.#host.at.send(this.#host.pid, this.#self.pid, null);
+    if (this.#isWaiting) this.#host.at.send(this.#host.pid, this.self.pid, null);
     this.#isWaiting = false;
   }
 
+  #isAside({ method }: ActorCall): boolean {
+    return (
+      !this.isRetiring && this.#claimed !== null && (method === NOTICE || this.#claimed.definition.readOnly.has(method))
+    );
+  }
+
+  #runAside(call: ActorCall): void {
+    const [actor, aside] = [this.#claimed as ActiveActor, (this.#aside ??= new Map())];
+    const reply = async (): Promise<void> => {
+      const outcome = await this.#outcomeAside(actor, call);
+      if (!(await actor.committer.isOwner())) return this.end(Exit.shutdown);
+      if (!aside.delete(call)) return;
+      this.#host.reply(call, done(outcome));
+      this.reportSize();
+      this.#resume();
+    };
+    const onError = (error: unknown): void => {
+      asStoreError(error);
+      if (aside.delete(call)) this.#host.retry(call, false);
+    };
+    aside.set(call, reply().catch(onError));
+  }
+
+  #outcomeAside(actor: ActiveActor, call: ActorCall): Outcome | Promise<Outcome> {
+    if (call.method !== NOTICE) return actor.readers.run(actor.runner.invocationOf(call));
+    actor.deliverer.mailbox.onNotice(decodeValue(call.args) as Notice);
+    actor.deliverer.resume();
+    return returned(NOTICE, null);
+  }
+
   async #run(): Promise<void> {
-    const self = this.#self;
-    const claimed = await this.#ownership.claim().catch(this.#fail);
-    if (isPid(claimed)) this.#otherOwner = claimed;
-    if (isPid(claimed) || claimed === undefined) return;
-    const { definition } = this.#host;
-    this.#record = claimed;
-    this.#instance = new ActorInstance(self, definition, this.#key, claimed);
-    innerOf(self).becomeServer(new ActivationInfo(this.#host, this.#instance));
+    const [self, host] = [this.self, this.#host];
+    const { profile } = host;
+    // A claim writes the head, and a restore refuses a store that has one.
+    if (host.claimants.size === 0 && ((await isRestoring(host.at)) || !self.alive)) return;
+    const ownership = new Ownership(host, this.key);
+    const record = await ownership.claim(profile.definition.stateVersion);
+    if (!(record instanceof ActorRecord)) return void (this.#redirect = record);
+    if (!self.alive) return;
+    host.claimants.add(this);
+    const actor = (this.#claimed = new ActiveActor(host, this, profile, ownership, record));
+    const { committer, instance } = actor;
+    innerOf(self).becomeServer(new ActivationInfo(host.pid, instance));
+    this.reportSize();
+    for (const job of this.#queue) if (this.#isAside(job.call) && this.#queue.delete(job)) this.#runAside(job.call);
     while (self.alive) {
-      const job = this.#nextJob();
-      if (job !== undefined) {
-        const pending = this.#start(job);
-        if (pending !== undefined) await pending;
+      const { stateBytes } = instance;
+      const turn = this.#startTurn(actor);
+      if (turn !== IDLE) {
+        if (turn instanceof Promise) await turn;
+        if (instance.stateBytes > 2 * stateBytes) this.reportSize();
+        if (committer.isFull) await committer.flushing?.then(() => afterTurn(host.at.env));
+        else if (!(turn instanceof Promise)) continue;
       } else if (this.#backlog !== null) {
-        await this.#flushing;
-        this.isReleasing = true;
-        if (self.alive) await this.#ownership.release(claimed).catch(this.#fail);
-        return;
+        return this.#release(actor);
       } else {
         this.#isWaiting = true;
-        if ((await self.receive({ timeoutMs: definition.idleMs, otherwise: IDLE })) === IDLE) this.retire();
+        const woken = await self.receive({ timeoutMs: profile.definition.idleMs, otherwise: IDLE });
+        if (woken === IDLE && !actor.isBusy && (this.#aside?.size ?? 0) === 0) {
+          actor.record.applyDeletions();
+          this.retire();
+        }
         this.#isWaiting = false;
       }
+      // Other code has run since the last call.
+      if (this.#queue.size > 0 || this.#chores?.first !== undefined) instance.undoLateChanges();
     }
+  }
+
+  /** Returns a promise if the turn has to wait, and `IDLE` if there is no work. */
+  #startTurn(actor: ActiveActor): unknown {
+    const { committer } = actor;
+    const hasChore = this.#chores?.first !== undefined && !this.isRetiring;
+    const job = hasChore && this.#isChoreNext ? undefined : this.#nextJob();
+    this.#isChoreNext = job !== undefined;
+    if (job !== undefined) {
+      committer.start(job);
+      const answer = actor.answer(job.call);
+      return answer instanceof Promise
+        ? answer.then((one) => committer.finish(job, one))
+        : committer.finish(job, answer);
+    }
+    const chore = this.#chores?.first;
+    if (chore === undefined || !hasChore) return IDLE;
+    // It stays in the queue while it runs, so that it is rejected if the activation ends.
+    const result = chore.run();
+    const finish = (): void => void this.#chores?.shift();
+    this.#isChoreNext = !(result instanceof Promise);
+    return result instanceof Promise ? result.then(finish) : finish();
+  }
+
+  async #release(actor: ActiveActor): Promise<void> {
+    const { committer, instance } = actor;
+    this.#rejectChores(actor);
+    for (const reply of this.#aside?.values() ?? []) await reply;
+    await committer.whenDurable(true);
+    await committer.flushing;
+    this.isReleasing = true;
+    if (actor.hasChores) await within(actor.whenQuiet(), this.#host.at.env, QUIET_MS);
+    instance.undoLateChanges();
+    if (this.self.alive) await actor.release();
+  }
+
+  #rejectChores(actor: ActiveActor): void {
+    for (let chore; (chore = this.#chores?.shift()) !== undefined;) chore.reject(actor.endedError());
   }
 
   #nextJob(): Job | undefined {
     const nowMs = this.#host.at.env.now();
     const backlog = this.#backlog;
-    while (this.#queued > 0 && (backlog === null || (backlog.calls-- > 0 && nowMs < backlog.untilMs))) {
-      const job = this.#queue.shift() as Job;
-      this.#queued -= 1;
-      if (nowMs < job.deadlineMs) return job;
+    while (this.#queue.size > 0 && (backlog === null || (backlog.calls-- > 0 && nowMs < backlog.untilMs))) {
+      const job = this.#queue.first as Job;
+      this.#queue.delete(job);
+      if (nowMs < job.deadlineMs && job.call.method !== NOTICE) return job;
+      this.#host.retry(job.call, false);
     }
     return undefined;
   }
 
-  /** Returns a promise only if the call is asynchronous. */
-  #start(job: Job): Promise<void> | undefined {
-    const finish = (answer: ActorAnswer): undefined => {
-      job.answer = answer;
-      this.#flushing ??= this.#flush().catch(this.#fail);
-    };
-    this.#started.push(job);
-    const answer = this.#answer(job.call);
-    return answer instanceof Promise ? answer.then(finish) : finish(answer);
-  }
-
-  #answer(call: ActorCall): ActorAnswer | Promise<ActorAnswer> {
-    const { method, args, path = [], idempotencyKey } = call;
-    const { at, type } = this.#host;
-    const { results } = this.#record;
-    if (method === PID) return done(returned(type, this.#self.pid));
-    if (method === WAKE) return this.#runTimers().then(() => done(returned(type, null)));
-    const known = results.find(call);
-    if (known !== undefined)
-      return known === null ? { kind: 'forgotten', forgottenMs: results.forgottenMs } : done(known);
-    const byKey = idempotencyKey === undefined ? undefined : results.findByKey(call, at.env.systemTime());
-    if (byKey !== undefined) return this.#remember(call, byKey ?? failed(this.#keyForgotten(call)), false);
-    const callId = `${labelOf(type, this.#key, method)}/${idempotencyKey ?? `${call.session}.${call.number}`}`;
-    const instance = this.#instance as ActorInstance;
-    const { commits } = instance;
-    const finish = (outcome: Outcome): ActorAnswer => {
-      const isKeyUsed = idempotencyKey !== undefined && hasReturned(outcome);
-      if (isKeyUsed) results.addByKey(call, outcome, at.env.systemTime());
-      return this.#remember(call, outcome, isKeyUsed || instance.commits !== commits);
-    };
-    return this.#invoke({ callId, method, args, path }, finish);
-  }
-
-  /**
-   * A resent call is stored even if it changed nothing. Otherwise its first attempt could arrive late, find another
-   * state, and change it after the caller had seen a throw or a refusal.
-   */
-  #remember(call: ActorCall, outcome: Outcome, hasChanged: boolean): ActorAnswer {
-    if (hasChanged || call.isUncertain) {
-      this.#record.results.add(call, outcome);
-      this.#record.touch(this.#host.at.env.systemTime());
-    }
-    return done(outcome);
-  }
-
-  #keyForgotten({ method }: ActorCall): StoreError {
-    return coordinationError('actor_call_forgotten', 'unknown', { call: labelOf(this.#host.type, this.#key, method) });
-  }
-
-  /**
-   * Runs one invocation on the actor. `finish` runs in the same step as the commit, so that no write contains the new
-   * state without the outcome.
-   */
-  #invoke<T>(invocation: Invocation, finish: (outcome: Outcome) => T): T | Promise<T> {
-    const { at, type } = this.#host;
-    const result = (this.#instance as ActorInstance).invoke(invocation, finish);
-    if (!(result instanceof Promise)) return result;
-    const watchdog = at.timers.add(CALL_MS_MAX, () => {
-      if (!this.#self.alive) return;
-      log(at, { code: 'actor_stuck', call: labelOf(type, this.#key, invocation.method), limitMs: CALL_MS_MAX });
-      this.end(Exit.killed);
-    });
-    return result.finally(() => at.timers.drop(watchdog));
-  }
-
-  async #runTimers(): Promise<void> {
-    const record = this.#record;
-    const { env } = this.#host.at;
-    const [nowMs, untilMs] = [env.systemTime(), env.now() + WAKEUP_MS];
-    for (const timer of record.timers.filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs)) {
-      if (record.timers.includes(timer)) await this.#runTimer(timer);
-      if (!this.#self.alive || env.now() >= untilMs) break;
-    }
-    record.purgeIfDue(nowMs);
-    this.#wasWoken = true;
-  }
-
-  #runTimer(timer: ActorTimer): void | Promise<void> {
-    const { at, type } = this.#host;
-    const record = this.#record;
-    const { name, method, args, firstDueMs, failures } = timer;
-    const call = labelOf(type, this.#key, method);
-    return this.#invoke({ callId: `${call}/${name}@${firstDueMs}`, method, args, path: [], timer }, (outcome) => {
-      const nowMs = at.env.systemTime();
-      if (!hasReturned(outcome)) {
-        const retryMs = Math.min(TIMER_RETRY_MS_MIN * 2 ** failures, TIMER_RETRY_MS_MAX);
-        const next = { ...timer, dueMs: Math.ceil(nowMs + retryMs), failures: failures + 1 };
-        record.timers = record.timers.map((one) => (one === timer ? next : one));
-        log(at, { code: 'actor_timer_failed', call, timer: name, retryMs, detail: messageOf(valueOf(outcome)) });
-      }
-      record.touch(nowMs);
-    });
-  }
-
-  /**
-   * Writes the record and replies until no finished call is left. It starts at the end of the event loop turn, so that
-   * one write covers all calls of that turn.
-   */
-  async #flush(): Promise<void> {
-    const { at, hold } = this.#host;
-    const [record, started] = [this.#record, this.#started];
-    await new Promise<void>((resolve) => at.env.endOfTurn(resolve));
-    while (this.#self.alive && (started[0]?.answer ?? null) !== null) {
-      const count = started.at(-1)?.answer === null ? started.length - 1 : started.length;
-      const wasWoken = this.#wasWoken;
-      this.#wasWoken = false;
-      if (wasWoken) await this.#ownership.writeAfterWakeup(record);
-      else if (record.isChanged) await this.#ownership.write(record);
-      // Without a valid lease, another host may have changed the actor, and a call that wrote nothing would be stale.
-      while (hold.isUnconfirmed) await hold.lease.nextVerdict();
-      if (hold.remainingMs() === 0) return this.end(Exit.shutdown);
-      for (const { call, answer } of started.splice(0, count)) this.#host.reply(call, answer as ActorAnswer);
-    }
-    this.#flushing = null;
-  }
-
-  readonly #fail = (error: unknown): undefined => {
-    this.end(tuple(Exit.shutdown, asStoreError(error).message));
-  };
-
   #onEnd(): void {
-    const [host, owner] = [this.#host, this.#otherOwner];
-    host.onEnded(this.#key);
-    for (const { call } of this.#started.splice(0)) host.retry(call, true);
-    for (let job; (job = this.#queue.shift()) !== undefined;) {
-      if (owner === null) host.retry(job.call, false);
-      else host.reply(job.call, { kind: 'moved', owner });
+    const [host, redirect] = [this.#host, this.#redirect];
+    host.claimants.delete(this);
+    host.onEnded(this.key, this.#claimed?.hasUnreadMail === true);
+    this.#claimed?.committer.onEnd();
+    if (this.#claimed !== null) this.#rejectChores(this.#claimed);
+    for (const call of this.#aside?.keys() ?? []) host.retry(call, false);
+    this.#aside?.clear();
+    for (const { call } of this.#queue) {
+      if (redirect === null) host.retry(call, false);
+      else host.reply(call, redirect);
     }
-    this.#queued = 0;
+    this.#queue.clear();
+    host.capacity.onEnded(this);
   }
-}
-
-function done(outcome: Outcome): ActorAnswer {
-  return { kind: 'done', outcome };
 }

@@ -1,13 +1,15 @@
 /** The base class of durable actors, and the types that derive a stub from a subclass. */
-import { coordinationError } from '../coordination/error-messages.ts';
+import { actorError } from './error-messages.ts';
+import { RowCollection, type Collection, type RowAccess, type RowKey } from './rows/collection.ts';
 
 /** What an instance needs from its activation. */
-export interface ActorContext {
+export interface ActorContext extends RowAccess {
   readonly key: string;
   readonly signal: AbortSignal;
   readonly callId: string;
   setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void;
   cancelTimer(name: string): boolean;
+  emit(event: unknown): void;
   destroy(): void;
 }
 
@@ -33,9 +35,12 @@ let constructing: ActorContext | null = null;
  * }
  * ```
  *
- * Methods run one at a time, and each call is a transaction: a throw rolls back `state` and the timers. Other fields
- * are not stored and not rolled back. An optional method `onActivate()` runs as a transaction before the first call of
- * every activation, for example to migrate old state.
+ * Methods run one at a time, and each call is a transaction: a throw rolls back `state`, rows, timers, events and
+ * messages. Other fields are not stored and not rolled back. An optional method `onActivate()` runs as a transaction
+ * before the first call of every activation.
+ *
+ * A field that you add to `state` gets its initial value in existing actors. For other changes, declare the static
+ * fields `stateVersion` and `migrations` (see `ActorClass`).
  *
  * The model is that of Orleans (Bernstein et al., MSR-TR-2014-41) and of Cloudflare's Durable Objects.
  */
@@ -46,15 +51,15 @@ export abstract class Actor {
 
   /** @throws `invalid_value` if the application calls it. Use `actors(type, Class).get(key)`. */
   constructor() {
-    if (constructing === null) throw coordinationError('actor_constructed', 'not-applied', { name: new.target.name });
+    if (constructing === null) throw actorError('actor_constructed', 'not-applied', { name: new.target.name });
     this.#context = constructing;
     this.key = constructing.key;
     constructing = null;
   }
 
   /**
-   * Identifies the running call or timer, and stays the same if it runs again after a crash. Pass it to other services
-   * and actors as an idempotency key.
+   * Identifies the running call or timer, and stays the same if it runs again after a crash. Pass it to another service
+   * as the idempotency key of one request.
    */
   protected get callId(): string {
     return this.#context.callId;
@@ -87,14 +92,48 @@ export abstract class Actor {
     return this.#context.cancelTimer(name);
   }
 
-  /** Deletes the state and the timers when the running call returns. The next call starts from the initial state. */
+  /**
+   * Returns a collection of ordered rows, which are loaded only when they are read. The name is part of the stored
+   * data.
+   *
+   * ```ts
+   * class Account extends Actor {
+   *   history = this.storage<number, string>('history');
+   *
+   *   latest() {
+   *     return this.history.list({ reverse: true, limit: 50 });
+   *   }
+   * }
+   * ```
+   *
+   * @throws `invalid_value`
+   */
+  protected storage<Key extends RowKey = RowKey, Value = unknown>(name: string): Collection<Key, Value> {
+    return new RowCollection(this.#context, name);
+  }
+
+  /** Appends an event to the actor's log when the running call commits. See `Actors.events`. @throws `invalid_value` */
+  protected emit(event: unknown): void {
+    this.#context.emit(event);
+  }
+
+  /** Deletes the state, rows and timers when the running call returns. The next call starts from the initial state. */
   protected destroy(): void {
     this.#context.destroy();
   }
 }
 
+/** By version, the function that returns a state of that version for a state of the version before it. */
+export type ActorMigrations = Readonly<Record<number, (state: never) => unknown>>;
+
 /** A subclass of `Actor` whose constructor takes no arguments. */
-export type ActorClass<A extends Actor = Actor> = new () => A;
+export interface ActorClass<A extends Actor = Actor> {
+  new (): A;
+  /** The version of the shape of `state`. An actor runs only on instances that know its version. Default: 1. */
+  readonly stateVersion?: number;
+  /** One migration for each version from 2 to `stateVersion`. */
+  readonly migrations?: ActorMigrations;
+}
 
 /** The type of an actor's field `state`. */
 export type ActorState<A> = A extends { state: infer State } ? State : undefined;
@@ -108,6 +147,13 @@ export type ActorStub<A> = {
         ? Name
         : never
   ]: A[Name] extends (...args: infer Args) => infer Result ? (...args: Args) => Promise<Awaited<Result>> : never;
+};
+
+/** The public methods of an actor, as messages. Each resolves when its message is stored. */
+export type ActorSender<A> = {
+  readonly [Name in keyof ActorStub<A>]: ActorStub<A>[Name] extends (...args: infer Args) => unknown
+    ? (...args: Args) => Promise<void>
+    : never;
 };
 
 /**

@@ -2,35 +2,40 @@
  * Durable actors: objects with persistent state that any instance of the application can call (docs/guides/actors.md;
  * kv/paxos/PROTOCOL.md, 11).
  *
- * - An actor is one register (record.ts). Only the activation that has claimed it last can write it (ownership.ts).
+ * - An actor commits by writing its head (record.ts, writer.ts). Only the activation that has claimed it last can do
+ *   that (ownership.ts).
  * - A host claims an actor only if the owner has released it or is no longer a member of the type (members.ts).
- * - A reply is sent after the write, and only while the host's lease is valid (activation.ts).
+ * - A reply is sent after the write, and only while the host's lease is valid (committer.ts).
  * - The caller resends a call until its deadline (caller.ts), and the stored results make it run once (results.ts).
  */
 import type { Pid } from '../../runtime/index.ts';
-import {
-  currentSelf,
-  currentEnv,
-  refuseNextTurn,
-  runningScheduler,
-  type Scheduler,
-} from '../../runtime/internal.ts';
-import { nameInKey } from '../backends/registers.ts';
-import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
+import { currentSelf, currentEnv, refuseNextTurn, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { unwrapChecked, encodeValue } from '../key.ts';
+import { closedGate } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
-import { within } from '../waiting.ts';
-import { assertArgument, coordinationError } from '../coordination/error-messages.ts';
-import { callService, isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
+import { assertArgument } from '../coordination/error-messages.ts';
+import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
+import { registersAt } from '../coordination/registers.ts';
+import { ignoreStoreError } from '../coordination/retry.ts';
 import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
-import { construct, type Actor, type ActorClass, type ActorContext, type ActorState, type ActorStub } from './actor.ts';
-import { Caller } from './caller.ts';
+import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
+import { channelAt } from './channels.ts';
+import { probeWhileAwaited, PROBE_MS } from './cycles.ts';
+import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './events.ts';
 import { superviseHost, type LocalType } from './host.ts';
-import { currentPath } from './instance.ts';
-import { labelOf, PID } from './messages.ts';
+import { listing, type Listing } from './listing.ts';
+import { listParked, type ParkedMessage } from './mail/parked.ts';
+import { createSender } from './send.ts';
+import { labelOf, OPEN, PID, PROBE, REPAIR } from './messages.ts';
 import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
-import type { ActorCallOptions, ActorsOptions, Definition } from './options.ts';
-import { actorKey, actorPrefix, exists, type StoredActor } from './record.ts';
-import { watchState } from './watch.ts';
+import type { ActorCallOptions, ActorSendOptions, ActorsOptions, Definition } from './options.ts';
+import { ClassProfile } from './profile.ts';
+import { actorIn, actorKey, assertActorKey } from './record.ts';
+import type { Repair } from './repair.ts';
+import { listKeys, scanStates, stateIn, type ActorKeysOptions } from './stored-actors.ts';
+import { traceRequest } from './tracing.ts';
+import { currentTransaction, type Probe } from './transaction.ts';
+import { watchActor } from './watch-view.ts';
 
 /** The actors of one type. A key is a string of up to 1,024 characters. */
 export interface Actors<A extends Actor> {
@@ -43,22 +48,51 @@ export interface Actors<A extends Actor> {
    * the call is resent until its deadline, and changes the state once. Other errors have a `code` and an `outcome`:
    *
    * - `timeout`, `aborted`, `stopped` and `too_old`: the call may have taken effect if the outcome is `unknown`.
-   * - `overloaded`, `call_cycle`, `no_method`, `invalid_value`, `no_bucket` and `no_node`: the call had no effect.
-   * - `noconnection`: the actor runs on another machine, on a node that accepts no connections.
+   * - `overloaded`, `call_cycle`, `key_reused`, `state_too_new`, `no_method`, `invalid_value`, `no_bucket` and
+   *   `no_node`: the call did not run.
    *
    * @throws `invalid_value`
    */
   get(key: string, options?: ActorCallOptions): ActorStub<A>;
+  /**
+   * Returns a stub whose methods are messages. A message runs later, changes the actor exactly once, and follows the
+   * earlier messages of its sender. If the method throws, it is retried and in the end parked.
+   *
+   * In a method of an actor, the message commits with the call, and errors are thrown. Elsewhere the promise resolves
+   * when the message is durable, also if no instance hosts the type. It rejects with `overloaded`, `invalid_value`,
+   * `no_quorum`, or `unknown` if the message may have been stored.
+   *
+   * @throws `invalid_value`
+   */
+  send(key: string, options?: ActorSendOptions): ActorSender<A>;
+  /** Lists the parked messages of all actors of the type, or of one. It activates nothing. Rejects with `no_quorum`. */
+  parked(key?: string): Listing<ParkedMessage>;
+  /** Gives a parked message all its attempts again. Resolves to false if it is not parked. Rejects like a call. */
+  retry(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
+  /** Deletes a parked message. Resolves to false if it is not parked. Rejects like a call. */
+  discard(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
+  /**
+   * Yields the events that the actor has emitted, each once and in order, and then waits for more. It rejects with
+   * `cursor_too_old` if an event is no longer kept. Otherwise it ends like `watch`.
+   */
+  events<Event = unknown>(key: string, options?: ActorEventsOptions): AsyncGenerator<ActorEvent<Event>, void>;
+  /** Reads the committed state without activating the actor. It is undefined if the actor has stored nothing. */
+  peek(key: string): Promise<ActorState<A> | undefined>;
+  /** Like `peek`, with the cursor of the same moment. `events` after that cursor yields exactly the later events. */
+  snapshot(key: string): Promise<{ state: ActorState<A> | undefined; cursor: string | null }>;
+  /** Like `keys`, but with the committed state of each actor. It activates nothing. */
+  scan(options?: ActorKeysOptions): Listing<{ key: string; state: ActorState<A> }>;
   /**
    * Yields the actor's committed state at once, and then after each change. A slow consumer skips to the latest state.
    * It waits while there is no quorum, ends when `signal` aborts, and rejects with `stopped` when the node stops.
    */
   watch(key: string, options?: { readonly signal?: AbortSignal }): AsyncGenerator<ActorState<A>, void>;
   /**
-   * Resolves to the sorted keys of the actors that have changed their state and have not been destroyed. It reads every
-   * actor of the type. Rejects with `no_quorum`, `timeout` and `aborted`.
+   * Lists the keys of the actors that have changed their state and have not been destroyed, ordered by their UTF-8
+   * bytes. Await the result for an array, or use `for await` to hold one page of keys at a time. The listing activates
+   * no actor and is not a snapshot. Rejects with `invalid_value`, `no_quorum`, `timeout` and `aborted`.
    */
-  keys(options?: { readonly signal?: AbortSignal }): Promise<string[]>;
+  keys(options?: ActorKeysOptions): Listing<string>;
   /** Activates the actor and resolves to its process, which exits when it sleeps or moves. Rejects like a call. */
   pid(key: string, options?: Pick<ActorCallOptions, 'signal' | 'timeoutMs'>): Promise<Pid>;
 }
@@ -66,8 +100,6 @@ export interface Actors<A extends Actor> {
 interface Registration extends LocalType {
   supervisor: Pid | null;
 }
-
-const KEY_LENGTH_MAX = 1024;
 
 /** The types that were defined outside of any process. Every node that starts on this thread hosts them. */
 const definitions = new Map<string, Definition>();
@@ -95,7 +127,11 @@ const registrationsAt: WeakMap<Scheduler, Map<string, Registration>> = new WeakM
  *
  * @throws `invalid_value`
  */
-export function actors<A extends Actor>(type: string, Class: ActorClass<A>, options: ActorsOptions = {}): Actors<A> {
+export function actors<A extends Actor>(
+  type: string,
+  Class: ActorClass<A>,
+  options: ActorsOptions<keyof ActorStub<NoInfer<A>> & string> = {},
+): Actors<A> {
   const definition = define(type, Class, options);
   const at = runningScheduler();
   if (currentSelf() === undefined) definitions.set(type, definition);
@@ -103,10 +139,23 @@ export function actors<A extends Actor>(type: string, Class: ActorClass<A>, opti
   return {
     type,
     get: (key, callOptions = {}) => createStub(definition, key, callOptions) as ActorStub<A>,
+    send: (key, sendOptions = {}) =>
+      createSender(definition, key, sendOptions, (on) => registrationOf(on, definition)) as ActorSender<A>,
+    parked: (key) =>
+      listing(() => {
+        if (key !== undefined) assertActorKey(`${type}.parked`, key);
+        return (on) => listParked(on, type, key);
+      }),
+    retry: (message) => unpark(definition, 'retry', message),
+    discard: (message) => unpark(definition, 'discard', message),
+    events: (key, eventsOptions = {}) => streamEvents({ type, key }, eventsOptions) as never,
+    peek: async (key) => (await peek(definition, 'peek', key)).state as ActorState<A> | undefined,
+    snapshot: (key) => peek(definition, 'snapshot', key) as never,
+    scan: (scanOptions = {}) => scanStates(new ClassProfile(definition), scanOptions) as never,
     watch: (key, watchOptions = {}) => watch(definition, key, watchOptions) as AsyncGenerator<ActorState<A>, void>,
     keys: (keysOptions = {}) => listKeys(type, keysOptions),
     pid: async (key, callOptions = {}) => {
-      assertKey(`${type}.pid`, key);
+      assertActorKey(`${type}.pid`, key);
       assertCallOptions(`${type}.pid`, callOptions);
       return (await call(definition, key, PID, [], callOptions)) as Pid;
     },
@@ -121,10 +170,12 @@ export function hostDefinedActors(at: Scheduler): void {
 function register(at: Scheduler, definition: Definition): Registration {
   const registrations = registrationsAt.get(at) ?? new Map<string, Registration>();
   const { type } = definition;
-  const registration = registrations.get(type) ?? { definition, caller: new Caller(at, type), supervisor: null };
+  const profile = new ClassProfile(definition);
+  const registration = registrations.get(type) ?? { profile, supervisor: null };
   registrationsAt.set(at, registrations.set(type, registration));
+  registersAt(at).loadInsertStatement().catch(ignoreStoreError);
   if (!definition.host) return registration;
-  registration.definition = definition;
+  registration.profile = profile;
   registration.supervisor ??= at.spawn((self) => superviseHost(self, registration));
   return registration;
 }
@@ -133,17 +184,36 @@ function registrationOf(at: Scheduler, definition: Definition): Registration {
   return registrationsAt.get(at)?.get(definition.type) ?? register(at, definition);
 }
 
-function assertKey(operation: string, key: string): void {
-  const isValid = typeof key === 'string' && key.length <= KEY_LENGTH_MAX;
-  assertArgument(operation, 'key', isValid, `a string of up to ${KEY_LENGTH_MAX} characters`);
+async function peek(
+  definition: Definition,
+  name: string,
+  key: string,
+): Promise<{ state: unknown; cursor: string | null }> {
+  assertActorKey(`${definition.type}.${name}`, key);
+  const head = await registersAt(currentScheduler()).read(actorKey(definition.type, key));
+  return { state: stateIn(new ClassProfile(definition), key, head), cursor: latestCursorIn(actorIn(head)) };
+}
+
+async function unpark(
+  definition: Definition,
+  action: 'retry' | 'discard',
+  message: Pick<ParkedMessage, 'key' | 'id'>,
+): Promise<boolean> {
+  const operation = `${definition.type}.${action}`;
+  const { key, id } = Object(message) as typeof message;
+  assertArgument(operation, 'message', typeof id === 'string', 'a parked message, or its key and id as { key, id }');
+  assertActorKey(operation, key);
+  const repair: Repair = { kind: action, id: id.trim().toLowerCase() };
+  return (await call(definition, key, REPAIR, [repair], {})) as boolean;
 }
 
 function createStub(definition: Definition, key: string, options: ActorCallOptions): object {
-  assertKey(`${definition.type}.get`, key);
+  assertActorKey(`${definition.type}.get`, key);
   assertCallOptions(`${definition.type}.get`, options);
   const stub: Record<string, unknown> = {};
   for (const method of definition.methods)
-    stub[method] = (...args: unknown[]): Promise<unknown> => call(definition, key, method, args, options);
+    stub[method] = (...args: unknown[]): Promise<unknown> =>
+      traceRequest('call', definition.type, method, (trace) => call(definition, key, method, args, options, trace));
   return stub;
 }
 
@@ -153,15 +223,16 @@ function call(
   method: string,
   args: readonly unknown[],
   { timeoutMs = definition.timeoutMs, signal, idempotencyKey, firstSentAt }: ActorCallOptions,
+  trace?: unknown,
 ): Promise<unknown> {
   try {
     const at = currentScheduler();
     if (!isServiceExpected(at)) throw noServiceError(at);
-    // When the actor forgets this key, it refuses all keys that were first sent before it.
     const isPast = firstSentAt === undefined || firstSentAt <= at.env.systemTime() + CALL_MS_MAX;
     assertArgument(definition.type, 'firstSentAt', isPast, 'a past time in milliseconds since 1970');
     const encoded = encodeValue(args, 'args');
-    const path = currentPath();
+    const transaction = currentTransaction();
+    const path = transaction?.extend(at.env.systemTime());
     const request = {
       key,
       method,
@@ -169,38 +240,29 @@ function call(
       ...(path && { path }),
       ...(idempotencyKey !== undefined && { idempotencyKey }),
       ...(firstSentAt !== undefined && { firstSentAt }),
+      ...(trace !== undefined && { trace }),
     };
-    return registrationOf(at, definition).caller.call(request, timeoutMs, signal);
+    registrationOf(at, definition);
+    const { caller } = channelAt(at, definition.type);
+    const send = (): Promise<unknown> => caller.call(request, timeoutMs, signal);
+    if (transaction === undefined) return send();
+    const reply = closedGate()?.then(send) ?? send();
+    const probe: Probe = (steps) => caller.call({ key, method: PROBE, args: '', path: steps }, PROBE_MS);
+    return probeWhileAwaited(at, transaction, labelOf(definition.type, key), probe, reply);
   } catch (error) {
     return refuseNextTurn(currentEnv(), error);
   }
 }
 
-async function* watch(
+function watch(
   definition: Definition,
   key: string,
   options: Pick<ActorCallOptions, 'signal'>,
 ): AsyncGenerator<unknown, void> {
-  const { type } = definition;
-  assertKey(`${type}.watch`, key);
-  assertValidOptions(`${type}.watch`, options, SIGNAL_ONLY);
-  for await (const state of watchState(currentScheduler(), actorKey(type, key), options.signal))
-    yield state === null ? initialState(definition, key) : decodeValue(state);
-}
-
-function initialState({ type, Class }: Definition, key: string): unknown {
-  const refuse = (): never => {
-    throw coordinationError('actor_outside_call', 'not-applied', { actor: labelOf(type, key), operation: 'a timer' });
-  };
-  const signal = AbortSignal.abort();
-  const context: ActorContext = { key, signal, callId: '', setTimer: refuse, cancelTimer: refuse, destroy: refuse };
-  return (construct(Class, context) as { state?: unknown }).state;
-}
-
-async function listKeys(type: string, options: Pick<ActorCallOptions, 'signal'>): Promise<string[]> {
-  assertValidOptions(`${type}.keys`, options, SIGNAL_ONLY);
-  const at = currentScheduler();
-  const listing = callService(at, { kind: 'list', prefix: actorPrefix(type) }, Infinity);
-  const found = (await within(listing, at.env, Infinity, options.signal)) ?? [];
-  return found.flatMap(({ key, value }) => (exists(value as StoredActor) ? [nameInKey(key) as string] : [])).sort();
+  return watchActor(() => {
+    assertActorKey(`${definition.type}.watch`, key);
+    assertValidOptions(`${definition.type}.watch`, options, SIGNAL_ONLY);
+    const open = (signal: AbortSignal): Promise<unknown> => call(definition, key, OPEN, [], { signal });
+    return { at: currentScheduler(), definition, key, signal: options.signal, open };
+  });
 }

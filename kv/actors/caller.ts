@@ -3,14 +3,17 @@
  * redirect, after the loss of a connection, and when the host is no longer a member.
  */
 import { isDown, type Pid, type Self } from '../../runtime/index.ts';
-import { innerOf, isOnOtherMachine, FifoSet, onAbort, type Scheduler, type Timer } from '../../runtime/internal.ts';
-import type { StoreError } from '../errors.ts';
+import { innerOf, FifoSet, onAbort, refuseNextTurn, type Scheduler, type Timer } from '../../runtime/internal.ts';
+import { StoreError } from '../errors.ts';
 import { markInternal } from '../servers/processes.ts';
-import { coordinationError } from '../coordination/error-messages.ts';
+import { actorError } from './error-messages.ts';
 import { isServiceExpected } from '../coordination/lock-server/client.ts';
 import { fromSentError } from '../coordination/lock-server/messages.ts';
+import { capacityAt, type CallBudget } from './capacity.ts';
+import { shardOfActor } from '../coordination/placement/choice.ts';
 import { Members } from '../coordination/placement/members.ts';
-import { hasReturned, labelOf, valueOf } from './messages.ts';
+import { hasReturned, labelOf, PROBE, valueOf } from './messages.ts';
+import { stateTooNew } from './opened-state.ts';
 import type { ActorAnswer, ActorCall, ActorReply, ActorRequest } from './messages.ts';
 
 interface PendingCall {
@@ -28,6 +31,8 @@ interface PendingCall {
   host: Pid | null;
   isUncertain: boolean;
   isRedirected: boolean;
+  /** The hosts whose class is older than the actor's state, and the error if no other host is left. */
+  outdated: { readonly hosts: Set<string>; readonly error: StoreError } | null;
 }
 
 const TICK_MS = 100;
@@ -48,12 +53,16 @@ export class Caller {
   readonly #byKey = new Map<string, FifoSet<PendingCall>>();
   /** The owners of actors that are not where `Members.place` expects them. */
   readonly #routes = new Map<string, Pid>();
+  readonly #budget: CallBudget;
+  /** The calls that are refused between two ticks share one error, because their errors could fill the heap too. */
+  #overloaded: StoreError | null = null;
   #lastNumber = 0;
   #isTicking = false;
 
   constructor(at: Scheduler, type: string) {
     this.#at = at;
     this.#type = type;
+    this.#budget = capacityAt(at).sent;
     this.#session = Buffer.from(at.env.randomBytes(12)).toString('base64url');
     this.#self = at.find(at.spawn((self) => this.#run(self))) as Self;
     markInternal(this.#self);
@@ -64,7 +73,12 @@ export class Caller {
   }
 
   call(request: ActorRequest, timeoutMs: number, signal?: AbortSignal): Promise<unknown> {
-    const { env, timers } = this.#at;
+    const { env, timers, nodeName } = this.#at;
+    if (this.#budget.isExhausted && request.method !== PROBE) {
+      this.#overloaded ??= actorError('actor_calls_overloaded', 'not-applied', { node: nodeName.name });
+      this.#scheduleTick();
+      return refuseNextTurn(env, this.#overloaded);
+    }
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) throw this.#abortError(request, 'not-applied', signal);
       const call: PendingCall = {
@@ -81,9 +95,11 @@ export class Caller {
         host: null,
         isUncertain: false,
         isRedirected: false,
+        outdated: null,
       };
       if (signal !== undefined)
         call.unlisten = onAbort(signal, () => this.#fail(call, this.#abortError(request, 'unknown', signal)));
+      this.#budget.take(request);
       this.#add(call);
       this.#send(call);
       this.#scheduleTick();
@@ -115,11 +131,18 @@ export class Caller {
         return (hasReturned(answer.outcome) ? call.resolve : call.reject)(valueOf(answer.outcome));
       case 'refused':
         // The outcome of an earlier attempt can be learned only from a call that the host queues.
-        return call.isUncertain ? undefined : this.#fail(call, fromSentError(answer.error));
+        if (call.isUncertain && answer.error.code === 'overloaded') return;
+        return this.#refuse(call, fromSentError(answer.error));
+      case 'outdated': {
+        const error = stateTooNew(labelOf(this.#type, key), answer.version, answer.known);
+        (call.outdated ??= { hosts: new Set(), error }).hosts.add(host.key);
+        this.#routes.delete(key);
+        return this.#send(call);
+      }
       case 'forgotten':
         if (call.isUncertain) {
           const fields = { call: labelOf(this.#type, key, method) };
-          return this.#fail(call, coordinationError('actor_call_forgotten', 'unknown', fields));
+          return this.#fail(call, actorError('actor_call_forgotten', 'unknown', fields));
         }
         // No attempt has run, so the call can start over as a new one.
         this.#remove(call);
@@ -140,14 +163,18 @@ export class Caller {
 
   /** Leaves the call for the next tick if no host can take it now. */
   #send(call: PendingCall): void {
-    const { request, number, sentAtMs, isUncertain } = call;
+    const { request, number, sentAtMs, isUncertain, outdated } = call;
     const { members } = this;
     const isNested = request.path !== undefined;
-    const placed = members.place(request.key) ?? (isNested ? members.place(request.key, true) : null);
+    const except = outdated?.hosts;
+    if (outdated !== null && !members.hasOtherThan(outdated.hosts)) return this.#refuse(call, outdated.error);
+    const shard = shardOfActor(request.key);
+    const placed = members.place(shard, false, except) ?? (isNested ? members.place(shard, true, except) : null);
     const route = this.#routes.get(request.key);
     const host = route !== undefined && members.has(route) ? route : placed;
     if (host === null) return;
-    if (!members.isConnected(host)) return this.#onUnreachable(call, host);
+    // The owner may release the actor, so the next attempt asks another host again.
+    if (!members.isConnected(host)) return void this.#routes.delete(request.key);
     call.host = host;
     const message: ActorCall = {
       ...request,
@@ -164,18 +191,6 @@ export class Caller {
     this.#at.send(this.#self.pid, host, message);
   }
 
-  /**
-   * Handles a call whose actor is on a node that cannot be reached. The owner may release the actor, so the next
-   * attempt asks another host again.
-   */
-  #onUnreachable(call: PendingCall, owner: Pid): void {
-    const { key } = call.request;
-    this.#routes.delete(key);
-    if (!call.isRedirected || !isOnOtherMachine(owner.node)) return;
-    const fields = { actor: labelOf(this.#type, key), node: owner.node };
-    this.#fail(call, coordinationError('actor_not_linked', call.isUncertain ? 'unknown' : 'not-applied', fields));
-  }
-
   #resendStranded(): void {
     for (const call of this.#calls.values()) {
       if (call.host !== null && this.members.isConnected(call.host)) continue;
@@ -190,6 +205,7 @@ export class Caller {
     this.#isTicking = true;
     this.#at.timers.add(TICK_MS, () => {
       this.#isTicking = false;
+      this.#overloaded = null;
       if (!isServiceExpected(this.#at)) this.#failAll();
       const [oldest] = this.#calls.values();
       if (oldest === undefined) return;
@@ -211,11 +227,13 @@ export class Caller {
     const others = this.#byKey.get(key);
     this.#calls.delete(call.number);
     others?.delete(call);
-    if (others?.size === 0) this.#byKey.delete(key);
+    // Reading `first` advances the set's iterator, which would otherwise retain the finished calls and their results.
+    if (others?.first === undefined) this.#byKey.delete(key);
   }
 
   #finish(call: PendingCall): void {
     this.#remove(call);
+    this.#budget.giveBack(call.request);
     this.#at.timers.drop(call.deadline);
     call.unlisten?.();
   }
@@ -225,20 +243,26 @@ export class Caller {
     call.reject(error);
   }
 
+  /** Fails a call whose latest attempt has not run. An earlier attempt may have. */
+  #refuse(call: PendingCall, error: StoreError): void {
+    const { code, message, details } = error;
+    this.#fail(call, call.isUncertain ? new StoreError(code, 'unknown', message, { details }) : error);
+  }
+
   #failAll(): void {
     for (const call of this.#calls.values()) {
       const { key, method } = call.request;
       const outcome = call.isUncertain || call.host !== null ? 'unknown' : 'not-applied';
-      this.#fail(call, coordinationError('actor_call_stopped', outcome, { call: labelOf(this.#type, key, method) }));
+      this.#fail(call, actorError('actor_call_stopped', outcome, { call: labelOf(this.#type, key, method) }));
     }
   }
 
   #timeoutError({ request: { key, method }, timeoutMs, attempt }: PendingCall): StoreError {
     const fields = { call: labelOf(this.#type, key, method), timeoutMs };
-    return coordinationError(attempt === 0 ? 'actor_no_host' : 'actor_call_timeout', 'unknown', fields);
+    return actorError(attempt === 0 ? 'actor_no_host' : 'actor_call_timeout', 'unknown', fields);
   }
 
   #abortError({ key, method }: ActorRequest, outcome: 'unknown' | 'not-applied', signal: AbortSignal): StoreError {
-    return coordinationError('actor_call_aborted', outcome, { call: labelOf(this.#type, key, method) }, signal.reason);
+    return actorError('actor_call_aborted', outcome, { call: labelOf(this.#type, key, method) }, signal.reason);
   }
 }

@@ -5,17 +5,16 @@ import { isRequest, replyTo } from '../../supervisors/server/call.ts';
 import { COUNT_CHILDREN, WHICH_CHILDREN } from '../../supervisors/supervisor/supervisor-process.ts';
 import type { ActorInstance } from './instance.ts';
 import { labelOf } from './messages.ts';
-import type { Definition } from './options.ts';
 
 type Activations = ReadonlyMap<string, { readonly pid: Pid }>;
 
 /** Describes an activation as a server. Every activation has one, so it stores two references and computes the rest. */
 export class ActivationInfo implements ServerInfo {
-  readonly #host: { readonly pid: Pid; readonly definition: Definition };
+  readonly parent: Pid;
   readonly #instance: ActorInstance;
 
-  constructor(host: { readonly pid: Pid; readonly definition: Definition }, instance: ActorInstance) {
-    this.#host = host;
+  constructor(host: Pid, instance: ActorInstance) {
+    this.parent = host;
     this.#instance = instance;
   }
 
@@ -24,15 +23,11 @@ export class ActivationInfo implements ServerInfo {
   }
 
   get name(): string {
-    return this.#host.definition.Class.name;
+    return this.#instance.profile.definition.Class.name;
   }
 
   get label(): string {
-    return labelOf(this.#host.definition.type, this.#instance.key);
-  }
-
-  get parent(): Pid {
-    return this.#host.pid;
+    return labelOf(this.#instance.profile.definition.type, this.#instance.key);
   }
 
   get children(): readonly Pid[] {

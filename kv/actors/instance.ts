@@ -1,14 +1,28 @@
 /** The object of the application's class in one activation. It runs each method as a transaction on the record. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { createHash } from 'node:crypto';
-import { innerOf, isPlain, isSendable, isThenable, type LocalProcess } from '../../runtime/internal.ts';
-import { asStoreError } from '../errors.ts';
+import { innerOf, isThenable, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
+import { outputGates } from '../calls/output-gate.ts';
+import { StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
-import { assertArgument, coordinationError } from '../coordination/error-messages.ts';
+import type { SortKey } from '../order.ts';
+import { assertArgument } from '../coordination/error-messages.ts';
+import { log } from '../coordination/log-messages.ts';
+import { countRun, type RunCount } from '../coordination/run-counts.ts';
 import { construct, type Actor, type ActorContext } from './actor.ts';
-import { failed, hasReturned, labelOf, returned, threw, type Outcome, type PathStep } from './messages.ts';
-import { type Definition } from './options.ts';
+import { encodeState } from './encode-state.ts';
+import { actorError } from './error-messages.ts';
+import { appendEvents } from './event-log.ts';
+import { findField } from './fields.ts';
+import { assertItemSize } from './item-size.ts';
+import { LiveState, redirectAliases, type StateKeeper } from './live-state.ts';
+import { failed, hasReturned, labelOf, OPEN, returned, threw, type Outcome, type PathStep } from './messages.ts';
+import { OpenedState } from './opened-state.ts';
+import type { ClassProfile } from './profile.ts';
 import type { ActorRecord, ActorTimer } from './record.ts';
+import type { RowAccess } from './rows/collection.ts';
+import { Snapshot, tryEncode } from './snapshot.ts';
+import { traceMethod } from './tracing.ts';
+import { currentTransaction, Transaction, type TransactionOwner, type Writes } from './transaction.ts';
 
 export interface Invocation {
   readonly callId: string;
@@ -18,97 +32,193 @@ export interface Invocation {
   readonly path: readonly PathStep[];
   /** The timer that has fired. The transaction removes it. */
   readonly timer?: ActorTimer;
+  readonly isMessage?: boolean;
+  readonly trace?: unknown;
 }
 
 /** A callback that runs synchronously when a transaction ends. */
-type Finish<T> = (outcome: Outcome) => T;
+export type Finish<T> = (outcome: Outcome) => T;
 
-interface Transaction extends Pick<Invocation, 'callId' | 'method' | 'path'> {
-  readonly label: string;
-  timers: readonly ActorTimer[];
-  isDestroying: boolean;
+interface ActiveObject {
+  readonly object: Actor & Record<string, (...args: unknown[]) => unknown>;
+  readonly opened: OpenedState;
+  readonly state: LiveState;
+  /** Whether `onActivate` gets a state without some added fields. */
+  readonly hasGaps: boolean;
 }
 
-type Instance = Actor & { state?: unknown } & Record<string, (...args: unknown[]) => unknown>;
-
-/** The limit for state and timers together. It leaves room for the results in a register of 1 MiB. */
-const STATE_BYTES_MAX = 256 * 1024;
-/** The stored size of a timer without its name and arguments. */
-const TIMER_BYTES = 128;
-/** Calls that are not awaited can form a chain of any length. */
-const PATH_MAX = 32;
+const ON_ACTIVATE = 'onActivate';
 const NO_ARGUMENTS = unwrapChecked('actors', encodeValue([]));
 
-const running = new AsyncLocalStorage<Transaction>();
-
-/** Returns the actor calls that the running code is nested in, outermost first. */
-export function currentPath(): readonly PathStep[] | undefined {
-  const outer = running.getStore();
-  return outer && [...outer.path.slice(1 - PATH_MAX), { callId: outer.callId, label: outer.label }];
-}
-
-export class ActorInstance implements ActorContext {
+export class ActorInstance implements ActorContext, StateKeeper {
   readonly key: string;
-  /** Counts the transactions that changed the record. */
-  commits = 0;
+  readonly profile: ClassProfile;
+  transaction: Transaction | null = null;
   readonly #self: LocalProcess;
-  readonly #definition: Definition;
+  readonly #owner: TransactionOwner;
   readonly #record: ActorRecord;
   /** Null before the first call, and after `destroy`. */
-  #object: Instance | null = null;
-  /** The state after the last transaction. Unlike the record, it includes the initial state. */
-  #state = '';
-  #transaction: Transaction | null = null;
+  #active: ActiveObject | null = null;
 
-  constructor(self: LocalProcess, definition: Definition, key: string, record: ActorRecord) {
+  constructor(self: LocalProcess, owner: TransactionOwner, profile: ClassProfile, key: string, record: ActorRecord) {
     this.key = key;
+    this.profile = profile;
     this.#self = self;
-    this.#definition = definition;
+    this.#owner = owner;
     this.#record = record;
   }
 
   get signal(): AbortSignal {
-    return this.#self.signal;
+    return this.snapshot?.signal ?? this.#self.signal;
   }
 
   /** Returns a digest of the call id, which fits into an HTTP header and does not reveal the key to other services. */
   get callId(): string {
-    return createHash('sha256').update(this.#current('callId').callId).digest('base64url');
+    return createHash('sha256')
+      .update((this.#reader ?? this.#current('callId')).callId)
+      .digest('base64url');
+  }
+
+  get snapshot(): Snapshot | null {
+    return this.#reader?.snapshot ?? null;
   }
 
   get state(): unknown {
-    return this.#object?.state;
+    return this.#active?.state.value;
   }
 
-  get runningCallId(): string | undefined {
-    return this.#transaction?.callId;
+  get stateBytes(): number {
+    return this.#active?.state.encoded.length ?? 0;
   }
 
-  /** Never throws. The result is a promise only if the application's code is asynchronous. */
-  invoke<T>(invocation: Invocation, finish: Finish<T>): T | Promise<T> {
-    const { type, methods } = this.#definition;
-    const { method, timer } = invocation;
-    if (!methods.has(method)) {
-      const fields = { actor: labelOf(type, this.key), method, node: this.#self.node };
-      return finish(failed(coordinationError('actor_method_missing', 'not-applied', fields)));
+  get isActive(): boolean {
+    return this.#active !== null;
+  }
+
+  /** Whether `onActivate` has succeeded. */
+  get isOpen(): boolean {
+    return this.#active !== null && this.transaction?.method !== ON_ACTIVATE;
+  }
+
+  /** Creates the object and runs `onActivate`. Resolves to null, or to the outcome of a failure. Never rejects. */
+  async activate({ callId, path }: Invocation): Promise<Outcome | null> {
+    try {
+      this.#active = this.#createObject();
+    } catch (error) {
+      return outcomeOfError(error);
     }
-    if (this.#object !== null) return this.#transact(invocation, finish);
-    return this.#activate(invocation, (outcome) => {
-      const isActive = hasReturned(outcome) && this.#self.alive;
-      if (!isActive) this.#object = null;
-      // `onActivate` may have cancelled or replaced the timer that woke the actor.
-      const isObsolete = timer !== undefined && !this.#record.timers.includes(timer);
-      return isActive && !isObsolete ? this.#transact(invocation, finish) : finish(outcome);
-    }) as T | Promise<T>;
+    const outcome = await this.invoke({ callId, path, method: ON_ACTIVATE, args: NO_ARGUMENTS }, (ended) => ended);
+    if (hasReturned(outcome)) return null;
+    this.#active = null;
+    return outcome;
+  }
+
+  /** The actor must be active. Never throws. The result is a promise only if the method is asynchronous. */
+  invoke<T>(invocation: Invocation, finish: Finish<T>): T | Promise<T> {
+    const active = this.#active as ActiveObject;
+    const { method, timer } = invocation;
+    const timers = timer === undefined ? this.#record.timers : this.#record.timers.filter((one) => one !== timer);
+    const transaction = new Transaction(this.#owner, invocation, this.#label(method), timers);
+    transaction.isStored = timer !== undefined || invocation.isMessage === true;
+    let hasWaited = false;
+    const end = (outcome: Outcome): T => {
+      this.transaction = null;
+      transaction.isRunning = false;
+      this.profile.onMethodEnded(method, hasWaited);
+      if (!hasReturned(outcome)) active.state.rollBack();
+      if (method !== ON_ACTIVATE) this.storeRandomValues();
+      if (method !== ON_ACTIVATE && method !== OPEN)
+        this.#count(timer !== undefined ? 'timer' : invocation.isMessage === true ? 'message' : 'call', outcome);
+      return finish(outcome);
+    };
+    const onReturn = (value: unknown): T => end(this.#commit(active, transaction, resultOf(invocation, value)));
+    const onThrow = (error: unknown): T => end(threw(error));
+    let result: unknown;
+    this.transaction = transaction;
+    try {
+      const run = (): unknown => this.#callMethod(active, invocation);
+      result = method === OPEN ? active.state.value : outputGates.run(transaction, run);
+    } catch (error) {
+      return onThrow(error);
+    }
+    if (!isThenable(result)) return onReturn(result);
+    this.#at.env.endOfTurn(() => (hasWaited = true));
+    const unlessAbandoned = (next: (value: unknown) => T) => (value: unknown) =>
+      transaction.isRunning ? next(value) : new Promise<T>(() => undefined);
+    return Promise.resolve(result).then(unlessAbandoned(onReturn), unlessAbandoned(onThrow));
+  }
+
+  /**
+   * Takes a snapshot of the calls that have finished, and returns a function that runs a read-only method on it. The
+   * actor must be open. The function never rejects.
+   */
+  prepareRead(invocation: Invocation, signal: AbortSignal): () => Promise<Outcome> {
+    const active = this.#active as ActiveObject;
+    const { method, isMessage } = invocation;
+    this.storeRandomValues();
+    const transaction = new Transaction(this.#owner, invocation, this.#label(method), []);
+    const snapshot = (transaction.snapshot = new Snapshot(active.state.encoded, this.#record.rows.copy(), signal));
+    const { label } = transaction;
+    transaction.isStored = isMessage === true;
+    const onReturn = (value: unknown): Outcome => {
+      if (snapshot.isChanged)
+        throw actorError('actor_read_only', 'not-applied', { call: label, operation: 'a change of state' });
+      return returned(label, resultOf(invocation, value));
+    };
+    const run = async (): Promise<unknown> => await this.#callMethod(active, invocation);
+    return () =>
+      outputGates
+        .run(transaction, run)
+        .then(onReturn, threw)
+        .catch(outcomeOfError)
+        .then((outcome) => (this.#count(isMessage === true ? 'task' : 'call', outcome), outcome))
+        .finally(() => (transaction.isRunning = false));
+  }
+
+  /** Keeps the running method from committing, and returns whether there is one. The activation must end soon. */
+  abandon(): boolean {
+    if (this.transaction !== null) this.transaction.isRunning = false;
+    return this.transaction !== null;
+  }
+
+  /** Discards the object, so that the next call opens the record again. */
+  close(): void {
+    this.#active?.state.rollBack();
+    this.#active = null;
+  }
+
+  /** Commits an initial or migrated state that another activation would not arrive at, before anything shows it. */
+  storeRandomValues(): void {
+    if (this.#active?.opened.mustBeStored() === true) this.#store(this.#active);
+  }
+
+  /** Must be called before a transaction, unless no other code has run since the previous one. */
+  undoLateChanges(): void {
+    this.#active?.state.undoLateChanges();
+  }
+
+  accessTo(state: LiveState): 'call' | 'during-call' | 'between-calls' {
+    if (this.transaction === null || state !== this.#active?.state) return 'between-calls';
+    return this.#isLate() ? 'during-call' : 'call';
+  }
+
+  defer(check: () => void): void {
+    this.#at.env.defer(check);
+  }
+
+  onLateChange(isKept: boolean): void {
+    log(this.#at, { code: 'actor_late_change', actor: this.#label(), isKept });
   }
 
   setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void {
     const transaction = this.#current('after');
-    assertArgument('after', 'name', typeof name === 'string', 'a string');
-    assertArgument('after', 'delayMs', Number.isFinite(delayMs), 'a finite number of milliseconds');
-    assertArgument('after', 'method', this.#definition.methods.has(method), 'the name of a method of the actor');
+    const form = "after('name', delayMs, 'method', ...args)";
+    assertArgument('after', 'name', typeof name === 'string', `a string, as in ${form}`);
+    assertArgument('after', 'delayMs', Number.isFinite(delayMs), `a finite number of milliseconds, as in ${form}`);
+    const isMethod = this.profile.definition.methods.has(method);
+    assertArgument('after', 'method', isMethod, `the name of a method of the actor, as in ${form}`);
     // The time is part of the call id, so it must differ from that of a timer which is setting itself again.
-    const dueMs = Math.ceil(innerOf(this.#self).scheduler.env.systemTime() + Math.max(1, delayMs));
+    const dueMs = Math.ceil(this.#at.env.systemTime() + Math.max(1, delayMs));
     const encoded = unwrapChecked('after', encodeValue(args, 'args'));
     this.cancelTimer(name);
     transaction.timers = [
@@ -124,98 +234,163 @@ export class ActorInstance implements ActorContext {
     return isSet;
   }
 
+  readRows(operation: string): ReturnType<RowAccess['readRows']> {
+    const { snapshot } = this;
+    if (snapshot !== null) return { rows: snapshot.rows, overlay: null };
+    return { overlay: this.#current(operation).writes?.rows ?? null, rows: this.#record.rows };
+  }
+
+  writeRow(operation: string, key: SortKey, value: string | null): void {
+    this.#current(operation)
+      .write(key.length + (value?.length ?? 0))
+      .rows.set(key, value);
+  }
+
+  emit(event: unknown): void {
+    const transaction = this.#current('emit');
+    const encoded = assertItemSize('emit', 'event', unwrapChecked('emit', encodeValue(event, 'event')));
+    transaction.write(encoded.length).events.push(encoded);
+  }
+
   destroy(): void {
     const transaction = this.#current('destroy');
     // The next activation would destroy the actor again before its first call.
-    assertArgument('destroy', 'the caller', transaction.method !== 'onActivate', 'a method other than onActivate');
+    assertArgument('destroy', 'the caller', transaction.method !== ON_ACTIVATE, 'a method other than onActivate');
     transaction.isDestroying = true;
   }
 
-  /** A callback that an earlier call has left behind must not change the transaction of a later one. */
+  get #at(): Scheduler {
+    return innerOf(this.#self).scheduler;
+  }
+
+  /** The read-only method that the running code belongs to. */
+  get #reader(): Transaction | null {
+    const caller = this.profile.definition.readOnly.size === 0 ? undefined : currentTransaction();
+    return caller?.owner === this.#owner && caller.isRunning && caller.snapshot !== null ? caller : null;
+  }
+
+  #callMethod({ object }: ActiveObject, { method, args, trace }: Invocation): unknown {
+    return traceMethod(this.profile.definition.type, method, trace, () =>
+      object[method]?.(...(decodeValue(args) as unknown[])),
+    );
+  }
+
+  #count(kind: RunCount['kind'], outcome: Outcome): void {
+    countRun(this.#at, kind, this.profile.definition.type, hasReturned(outcome) ? 'done' : 'failed');
+  }
+
+  #label(method?: string): string {
+    return labelOf(this.profile.definition.type, this.key, method);
+  }
+
+  /** Whether the running code is a callback that an earlier call of this activation has left behind. */
+  #isLate(): boolean {
+    const caller = currentTransaction();
+    return caller?.owner === this.#owner && !caller.isRunning;
+  }
+
   #current(operation: string): Transaction {
-    const transaction = this.#transaction;
-    const caller = running.getStore();
-    if (transaction !== null && (caller === transaction || caller === undefined)) return transaction;
-    const actor = labelOf(this.#definition.type, this.key);
-    throw coordinationError('actor_outside_call', 'not-applied', { actor, operation });
+    const call = this.#reader?.label;
+    if (call !== undefined) throw actorError('actor_read_only', 'not-applied', { call, operation });
+    if (this.transaction !== null && !this.#isLate()) return this.transaction;
+    throw actorError('actor_outside_call', 'not-applied', { actor: this.#label(), operation });
   }
 
-  #activate<T>({ callId, path }: Invocation, finish: Finish<T>): T | Promise<T> {
-    const { type, Class } = this.#definition;
-    const { state } = this.#record;
-    try {
-      this.#object = construct(Class, this) as Instance;
-      if (state !== null) this.#object.state = decodeValue(state);
-      this.#state = encodeState(labelOf(type, this.key), this.#object.state, []);
-    } catch (error) {
-      return finish(threw(error));
-    }
-    return this.#transact({ callId, method: 'onActivate', args: NO_ARGUMENTS, path }, finish);
+  #createObject(): ActiveObject {
+    const object = construct(this.profile.definition.Class, this) as ActiveObject['object'];
+    if (Object.hasOwn(object, 'stateVersion') && Object.hasOwn(object, 'migrations'))
+      throw actorError('actor_version_not_static', 'not-applied', { actor: this.#label() });
+    const opened = new OpenedState(this.profile, this.key, object['state']);
+    redirectAliases(object as object, this.profile.aliases, this.#label());
+    const state = new LiveState(this, object);
+    state.value = opened.read(this.#record);
+    const hasGaps = opened.prepare(state.value);
+    state.encoded = encodeState(this.#label(), state.value);
+    return { object, opened, state, hasGaps };
   }
 
-  #transact<T>({ callId, method, args, path, timer }: Invocation, finish: Finish<T>): T | Promise<T> {
-    const object = this.#object as Instance;
-    const label = labelOf(this.#definition.type, this.key, method);
-    const timers = timer === undefined ? this.#record.timers : this.#record.timers.filter((one) => one !== timer);
-    const transaction = (this.#transaction = { callId, method, path, timers, label, isDestroying: false });
-    const onReturn = (value: unknown): T => finish(this.#commit(transaction, value));
-    const onThrow = (error: unknown): T => finish(this.#rollBack(threw(error)));
-    let result: unknown;
-    try {
-      result = running.run(transaction, () => object[method]?.(...(decodeValue(args) as unknown[])));
-    } catch (error) {
-      return onThrow(error);
-    }
-    return isThenable(result) ? Promise.resolve(result).then(onReturn, onThrow) : onReturn(result);
-  }
-
-  #commit({ label, timers, isDestroying }: Transaction, result: unknown): Outcome {
+  #commit(active: ActiveObject, transaction: Transaction, result: unknown): Outcome {
     const record = this.#record;
+    const { label, method, isDestroying, writes } = transaction;
+    const timers = method === ON_ACTIVATE ? this.#withDueTimers(transaction.timers) : transaction.timers;
     let outcome: Outcome;
-    let state: string | null;
     try {
-      outcome = returned(label, result);
-      state = isDestroying ? null : encodeState(label, this.#object?.state, timers);
+      outcome = returned(label, method === ON_ACTIVATE ? null : result);
+      if (isDestroying) return (this.#apply(writes), this.#erase(), outcome);
+      const encoded = encodeState(label, active.state.value, timers);
+      const isChanged =
+        method === ON_ACTIVATE ? this.#finishOpening(active, encoded) : encoded !== active.state.encoded;
+      if (method !== ON_ACTIVATE) active.state.encoded = encoded;
+      const mustExist = timers !== record.timers || (writes?.rows.size ?? 0) > 0;
+      if (isChanged || (record.state === null && mustExist)) this.#store(active);
     } catch (error) {
-      return this.#rollBack(failed(asStoreError(error)));
+      return outcomeOfError(error);
     }
-    this.#transaction = null;
-    if (state === this.#state && timers === record.timers) return outcome;
-    this.commits += 1;
-    record.state = state;
-    record.timers = state === null ? [] : timers;
-    if (state === null) this.#object = null;
-    else this.#state = state;
+    if (timers !== record.timers) this.#change(() => (record.timers = timers));
+    this.#apply(writes);
     return outcome;
   }
 
-  #rollBack(outcome: Outcome): Outcome {
-    const object = this.#object as Instance;
-    this.#transaction = null;
-    object.state = decodeValue(this.#state);
-    return outcome;
+  #apply(writes: Writes | null): void {
+    if (writes === null) return;
+    this.#change((record) => {
+      for (const [key, value] of writes.rows) record.rows.set(key, value);
+      for (const send of writes.sends) record.sends.push(send);
+      appendEvents(record, writes.events, this.profile.definition, this.#at.env);
+    });
+  }
+
+  /**
+   * Adds the fields that `onActivate` has left out, and returns whether its changes must be stored. A migration is
+   * stored only with the next change, so that an instance which merely reads leaves the state to the other versions.
+   */
+  #finishOpening({ opened, state, hasGaps }: ActiveObject, encoded: string): boolean {
+    const before = encoded === state.encoded ? null : decodeValue(state.encoded);
+    const broken =
+      hasGaps && before !== null && findField(before, Number.isNaN) === null
+        ? findField(state.value, Number.isNaN)
+        : null;
+    if (broken !== null)
+      throw actorError('actor_hook_nan', 'not-applied', { actor: this.#label(), field: broken.join('.') });
+    const isMigration = this.#record.state !== null && opened.notesMigration(before, state.value);
+    const isChanged = encoded !== state.encoded && !isMigration;
+    state.encoded = opened.complete(state.value) ? encodeState(this.#label(), state.value) : encoded;
+    return isChanged;
+  }
+
+  /** A timer that is due still runs if `onActivate` has replaced it. Otherwise, a periodic timer might never run. */
+  #withDueTimers(timers: readonly ActorTimer[]): readonly ActorTimer[] {
+    const nowMs = this.#at.env.systemTime();
+    const isReplaced = (old: ActorTimer): boolean =>
+      !timers.includes(old) && timers.some(({ name }) => name === old.name);
+    const due = this.#record.timers.filter((old) => old.dueMs <= nowMs && isReplaced(old));
+    return due.length === 0 ? timers : [...due, ...timers];
+  }
+
+  #store({ opened, state }: ActiveObject): void {
+    this.#change((record) => {
+      record.state = state.encoded;
+      record.layout = opened.layoutFor(state.value);
+    });
+  }
+
+  #erase(): void {
+    this.close();
+    this.#change((record) => record.erase());
+  }
+
+  #change(change: (record: ActorRecord) => void): void {
+    change(this.#record);
+    this.#record.touch(this.#at.env.systemTime());
   }
 }
 
-/** @throws `invalid_value` with the path of the field that cannot be stored or is too large */
-function encodeState(actor: string, state: unknown, timers: readonly ActorTimer[]): string {
-  const timerBytes = timers.reduce((sum, { name, args }) => sum + 2 * name.length + args.length + TIMER_BYTES, 0);
-  const encoded = encodeValue(state, 'state');
-  const isTooLarge = encoded.ok ? encoded.value.length + timerBytes > STATE_BYTES_MAX : isSendable(state);
-  if (!isTooLarge) return unwrapChecked(actor, encoded);
-  const path = timerBytes > bytesOf(state) ? 'timers' : largestPath('state', state);
-  throw coordinationError('actor_state_too_large', 'not-applied', { actor, path, limit: STATE_BYTES_MAX });
+/** No caller waits for a message or a timer, so it may return anything, such as the response of an HTTP client. */
+function resultOf({ isMessage, timer }: Invocation, value: unknown): unknown {
+  const isOptional = isMessage === true || timer !== undefined;
+  return isOptional && value !== undefined && tryEncode(value) === null ? undefined : value;
 }
 
-/** Descends into the field of an object that accounts for most of its size. */
-function largestPath(path: string, value: unknown): string {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || !isPlain(value)) return path;
-  const half = bytesOf(value) / 2;
-  const [name, field] = Object.entries(value).find(([, one]) => bytesOf(one) >= half) ?? [];
-  return name === undefined ? path : largestPath(`${path}.${name}`, field);
-}
-
-function bytesOf(value: unknown): number {
-  const encoded = encodeValue(value);
-  return encoded.ok ? encoded.value.length : Infinity;
+function outcomeOfError(error: unknown): Outcome {
+  return error instanceof StoreError ? failed(error) : threw(error);
 }

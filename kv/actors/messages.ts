@@ -1,6 +1,6 @@
 /** The messages between the caller and the host of an actor. */
 import { isPid, type Pid } from '../../runtime/index.ts';
-import { messageOf, stringOf } from '../../runtime/internal.ts';
+import { fitError, messageOf } from '../../runtime/internal.ts';
 import type { StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { fromSentError, toSentError, type SentError } from '../coordination/lock-server/messages.ts';
@@ -8,7 +8,7 @@ import { fromSentError, toSentError, type SentError } from '../coordination/lock
 /** What the application, or a host with a due timer, asks of an actor. */
 export interface ActorRequest {
   readonly key: string;
-  /** A method of the class, `WAKE` or `PID`. */
+  /** A method of the class, or one of the names below. */
   readonly method: string;
   /** The encoded array of arguments. */
   readonly args: string;
@@ -16,12 +16,16 @@ export interface ActorRequest {
   readonly path?: readonly PathStep[];
   readonly idempotencyKey?: string;
   readonly firstSentAt?: number;
+  /** The trace context of the caller. */
+  readonly trace?: unknown;
 }
 
 export interface PathStep {
   readonly callId: string;
   /** As in `cart("anna").add`. */
   readonly label: string;
+  /** The system time of its first call to another actor. */
+  readonly sinceMs: number;
 }
 
 /** One attempt to deliver a request. `session` and `number` identify the call across attempts. */
@@ -49,6 +53,8 @@ export type ActorAnswer =
   /** The call may have run and been forgotten. The actor remembers the calls that were sent after `forgottenMs`. */
   | { readonly kind: 'forgotten'; readonly forgottenMs: number }
   | { readonly kind: 'moved'; readonly owner: Pid }
+  /** The stored state is newer than the host's class. The call has not run here. */
+  | { readonly kind: 'outdated'; readonly version: number; readonly known: number }
   /** The actor is not active on this host. */
   | { readonly kind: 'retry'; readonly mayHaveRun: boolean; readonly isStopping: boolean };
 
@@ -56,7 +62,15 @@ export type ActorReply = readonly [number: number, attempt: number, answer: Acto
 
 /** These requests are served by the activation itself. No method has such a name. */
 export const WAKE = '<wake>';
+/** Tells the actor about entries in its mailbox. It does not wait for the actor's turn. */
+export const NOTICE = '<notice>';
+/** Its argument is a `Repair`. */
+export const REPAIR = '<repair>';
 export const PID = '<pid>';
+/** Returns the state. */
+export const OPEN = '<open>';
+/** Looks for a cycle of calls (cycles.ts). It is never queued. */
+export const PROBE = '<probe>';
 
 export function isActorCall(message: unknown): message is ActorCall {
   return isPid((message as Partial<ActorCall> | null | undefined)?.from);
@@ -70,20 +84,19 @@ export function labelOf(type: string, key: string, method?: string): string {
 export type Outcome = string;
 
 const [RETURNED, THREW, FAILED] = ['r', 't', 'f'];
-const SUMMARY_LENGTH_MAX = 1000;
+const ERROR_BYTES_MAX = 32 * 1024;
 
 /** @throws `invalid_value` */
 export function returned(label: string, value: unknown): Outcome {
   return RETURNED + unwrapChecked(label, encodeValue(value, 'result'));
 }
 
-/** An error that cannot be stored keeps its name and the start of its message. */
+/** An error that is too large to store is shortened. Any other value that cannot be stored becomes a message. */
 export function threw(error: unknown): Outcome {
   const encoded = encodeValue(error);
   if (encoded.ok) return THREW + encoded.value;
-  const summary = new Error(messageOf(error).slice(0, SUMMARY_LENGTH_MAX));
-  if (error instanceof Error) summary.name = stringOf(error.name).slice(0, SUMMARY_LENGTH_MAX);
-  return THREW + unwrapChecked('call', encodeValue(summary));
+  const fitted = fitError(error instanceof Error ? error : new Error(messageOf(error)), ERROR_BYTES_MAX);
+  return THREW + unwrapChecked('call', encodeValue(fitted));
 }
 
 /** A failure outside the method. It reaches the caller as a `StoreError`. */
@@ -91,8 +104,21 @@ export function failed(error: StoreError): Outcome {
   return FAILED + unwrapChecked('call', encodeValue(toSentError(error)));
 }
 
+export function done(outcome: Outcome): ActorAnswer {
+  return { kind: 'done', outcome };
+}
+
+export function refused(error: StoreError): ActorAnswer {
+  return { kind: 'refused', error: toSentError(error) };
+}
+
 export function hasReturned(outcome: Outcome): boolean {
   return outcome[0] === RETURNED;
+}
+
+/** The code of a failure outside the method, or null. */
+export function failureCodeOf(outcome: Outcome): string | null {
+  return outcome[0] === FAILED ? (valueOf(outcome) as StoreError).code : null;
 }
 
 /** The result of the call, or the error that it ended with. */

@@ -5,16 +5,17 @@ import {
   BOOLEAN,
   invalidOption,
   isPositive,
+  POSITIVE_INTEGER,
   SIGNAL,
   type OptionRule,
   type OptionRules,
 } from '../calls/options.ts';
 import { isString } from '../servers/shape.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
-import { Actor, methodsOf, type ActorClass } from './actor.ts';
+import { Actor, methodsOf, type ActorClass, type ActorMigrations } from './actor.ts';
 
 /** The options of `actors`. They apply to this instance of the application. */
-export interface ActorsOptions {
+export interface ActorsOptions<Method = never> {
   /** An actor sleeps after this many milliseconds without a call, which frees its memory. Default: 60,000. */
   readonly idleMs?: number;
   /** The timeout of each call in milliseconds, up to 300,000. Default: 30,000, which is longer than a failover. */
@@ -25,6 +26,25 @@ export interface ActorsOptions {
   readonly wakeupsPerSecond?: number;
   /** With false, this instance only calls the actors and runs none of them. Default: true. */
   readonly host?: boolean;
+  /**
+   * The methods that change nothing. They see the committed state and rows, and do not wait for other calls. A message
+   * to such a method runs outside the actor's turn, so it suits slow work such as sending a mail.
+   */
+  readonly readOnly?: readonly Method[];
+  /** The most messages of this type that run at once on this instance, and likewise the most tasks. Default: 256. */
+  readonly concurrency?: number;
+  /** How often a message runs before it is parked. Default: 10. */
+  readonly attemptsMax?: number;
+  /** The pause after the first failure of a message. It doubles up to ten minutes. Default: 1,000. */
+  readonly retryMs?: number;
+  /** Whether the later messages of an actor `wait` for a parked message, or `continue`. Default: `wait`. */
+  readonly afterParking?: 'wait' | 'continue';
+  /** `send` rejects with `overloaded` when about this many messages wait for one actor. Default: 10,000. */
+  readonly backlogMax?: number;
+  /** How long an actor keeps an idempotency key or an event, in milliseconds. Default: 24 hours. */
+  readonly retentionMs?: number;
+  /** The most events that an actor keeps. Default: 10,000. */
+  readonly eventsMax?: number;
 }
 
 /** The options of `Actors.get`. They apply to every call through the stub. */
@@ -34,22 +54,40 @@ export interface ActorCallOptions {
   /** Ends the wait for a reply with `aborted`. The method may still run. */
   readonly signal?: AbortSignal;
   /**
-   * Makes a method run once per idempotency key; later calls get the stored result. A call that throws does not use up
-   * the key. An actor remembers its last 256 keys for 24 hours.
+   * Makes a method run once per idempotency key; later calls get the stored result. A call with the same key and other
+   * arguments rejects with `key_reused`. A call that throws does not use up the key.
+   * An actor remembers every key for `retentionMs`.
    */
   readonly idempotencyKey?: string;
   /**
-   * When `idempotencyKey` was first used, in milliseconds since 1970. With it, a retry whose key may have been
-   * forgotten rejects with `too_old`. Without it, such a retry runs again.
+   * When `idempotencyKey` was first used, in milliseconds since 1970. With it, a retry after `retentionMs` rejects
+   * with `too_old` instead of running again.
    */
   readonly firstSentAt?: number;
 }
 
+/** A `pg` client, or any function that runs SQL with the parameters `$1`, `$2` and so on. */
+export type SqlRunner = SqlQuery | { query: SqlQuery };
+type SqlQuery = (sql: string, values: string[]) => PromiseLike<unknown>;
+
+/** The options of `Actors.send`. They apply to every message through the stub. */
+export interface ActorSendOptions {
+  /** The message runs no sooner than this many milliseconds from now. */
+  readonly delayMs?: number;
+  /** Makes the method run once per idempotency key. Calls and messages share the keys of a method. */
+  readonly idempotencyKey?: string;
+  /** In Postgres mode, stores the message in this open transaction, so that it commits with the application's rows. */
+  readonly transaction?: SqlRunner;
+}
+
 /** An actor type as one call of `actors` has defined it. */
-export interface Definition extends Required<ActorsOptions> {
+export interface Definition extends Required<Omit<ActorsOptions, 'readOnly'>> {
   readonly type: string;
   readonly Class: ActorClass;
   readonly methods: ReadonlySet<string>;
+  readonly readOnly: ReadonlySet<string>;
+  readonly stateVersion: number;
+  readonly migrations: ActorMigrations;
 }
 
 /** No caller waits longer, so the results of calls can be forgotten and a method that takes longer is stuck. */
@@ -59,12 +97,50 @@ const TIMEOUT: OptionRule = [
   (ms) => isPositive(ms) && ms <= CALL_MS_MAX,
   `a positive number of milliseconds up to ${CALL_MS_MAX}`,
 ];
+const DURATION: OptionRule = [
+  (ms) => isPositive(ms) && Number.isFinite(ms),
+  'a positive, finite number of milliseconds',
+];
+const IDEMPOTENCY_KEY: OptionRule = [
+  (value) => typeof value === 'string' && value !== '' && value.length <= 4096,
+  'a string of 1 to 4,096 characters',
+];
 const TYPE_RULES: OptionRules = {
   idleMs: [isPositive, 'a positive number of milliseconds'],
   timeoutMs: TIMEOUT,
   queueMax: [isPositive, 'a positive number'],
   wakeupsPerSecond: [isPositive, 'a positive number'],
   host: BOOLEAN,
+  readOnly: [(names) => Array.isArray(names) && names.every(isString), 'an array of method names'],
+  concurrency: POSITIVE_INTEGER,
+  attemptsMax: POSITIVE_INTEGER,
+  retryMs: DURATION,
+  afterParking: [(choice) => choice === 'wait' || choice === 'continue', "'wait' or 'continue'"],
+  backlogMax: POSITIVE_INTEGER,
+  retentionMs: DURATION,
+  eventsMax: POSITIVE_INTEGER,
+};
+const DEFAULTS: Omit<Required<ActorsOptions>, 'readOnly'> = {
+  idleMs: 60_000,
+  timeoutMs: 30_000,
+  queueMax: 1000,
+  wakeupsPerSecond: 1000,
+  host: true,
+  concurrency: 256,
+  attemptsMax: 10,
+  retryMs: 1000,
+  afterParking: 'wait',
+  backlogMax: 10_000,
+  retentionMs: 24 * 3_600_000,
+  eventsMax: 10_000,
+};
+export const SEND_RULES: OptionRules = {
+  delayMs: [(ms) => Number.isFinite(ms) && Number(ms) < 1e12, 'a number of milliseconds from now, not a timestamp'],
+  idempotencyKey: IDEMPOTENCY_KEY,
+  transaction: [
+    isSqlRunner,
+    'a pg client in a transaction, not its pool, or a function (sql, values) that runs a query in one',
+  ],
 };
 const CALL_RULES: OptionRules = {
   timeoutMs: TIMEOUT,
@@ -74,13 +150,42 @@ const CALL_RULES: OptionRules = {
 };
 
 /** @throws `invalid_value` */
-export function define(type: string, Class: ActorClass, options: ActorsOptions): Definition {
+export function define(type: string, Class: ActorClass, options: ActorsOptions<string>): Definition {
   assertArgument('actors', 'type', isName(type), 'a string of 1 to 255 characters');
   const isActor = typeof Class === 'function' && Class.prototype instanceof Actor;
   assertArgument('actors', 'Class', isActor, 'a class that extends Actor');
   assertValidOptions('actors', options, TYPE_RULES);
-  const { idleMs = 60_000, timeoutMs = 30_000, queueMax = 1000, wakeupsPerSecond = 1000, host = true } = options;
-  return { type, Class, methods: methodsOf(Class), idleMs, timeoutMs, queueMax, wakeupsPerSecond, host };
+  const methods = methodsOf(Class);
+  const { readOnly = [], ...settings } = options;
+  for (const name of readOnly)
+    assertArgument(
+      'actors',
+      'options.readOnly',
+      methods.has(name),
+      `an array of methods, and ${Class.name} has no ${name}`,
+    );
+  const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => (value as unknown) !== undefined));
+  return { type, Class, methods, readOnly: new Set(readOnly), ...versionsOf(Class), ...DEFAULTS, ...given };
+}
+
+/** A pool would run the statement on another connection, and so commit it at once. */
+function isSqlRunner(runner: unknown): boolean {
+  const { query, idleCount } = Object(runner) as { query?: unknown; idleCount?: unknown };
+  return typeof runner === 'function' || (typeof query === 'function' && idleCount === undefined);
+}
+
+function versionsOf(Class: ActorClass): Pick<Definition, 'stateVersion' | 'migrations'> {
+  const { stateVersion = 1, migrations = {} } = Class;
+  const isVersion = Number.isSafeInteger(stateVersion) && stateVersion >= 1;
+  assertArgument('actors', `${Class.name}.stateVersion`, isVersion, 'a whole number, starting at 1');
+  const steps = Object(migrations) as ActorMigrations;
+  for (let version = 2; version <= stateVersion; version++) {
+    const expected = `a function that turns a state of version ${version - 1} into one of version ${version}`;
+    assertArgument('actors', `${Class.name}.migrations[${version}]`, typeof steps[version] === 'function', expected);
+  }
+  const isLatest = typeof steps[stateVersion + 1] !== 'function';
+  assertArgument('actors', `${Class.name}.stateVersion`, isLatest, 'the highest version in migrations');
+  return { stateVersion, migrations: steps };
 }
 
 /** @throws `invalid_value` */

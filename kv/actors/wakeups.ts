@@ -1,92 +1,90 @@
 /**
- * Wakes actors for their timers. The host that writes a wake-up register keeps its time in memory. When the members
- * change, every host lists the registers and adopts its share, so the wake-ups of a lost host continue elsewhere.
- * A wake-up that comes twice or too early is harmless, because the actor's record decides which timers run.
+ * Wakes actors whose timers, messages or chores are due. The wake-up registers are ordered by shard and time, so a host
+ * reads only the near future of its own shards. The host that writes one also keeps it in memory. A wake-up that comes
+ * twice or too early is harmless, because the actor's record decides what runs.
  */
 import { Fifo, onAbort, type Scheduler, type Timer } from '../../runtime/internal.ts';
-import { nameInKey, prefixOf, registerKey, type RegisterKey } from '../backends/registers.ts';
+import type { RegisterKey } from '../backends/registers.ts';
+import { shardOfActor } from '../coordination/placement/choice.ts';
 import { pause } from '../waiting.ts';
-import { ignoreStoreError } from '../coordination/retry.ts';
-import { registersAt } from '../coordination/remote-registers.ts';
+import { parseWakeupKey, rangeIn, wakeupKey, WAKEUPS, type Address, type Wakeup } from './addresses.ts';
+import { Patrol, type PatrolHost } from './patrol.ts';
 
-export interface WakeupHost {
+export interface WakeupHost extends PatrolHost {
   readonly at: Scheduler;
-  readonly type: string;
-  readonly signal: AbortSignal;
   readonly wakeupsPerSecond: number;
-  isResponsibleFor(key: string): boolean;
-  /** Resolves when the actor has run due timers and has scheduled its next wake-up. */
-  wake(key: string): Promise<unknown>;
+  /** Resolves when the actor has run due timers and has replaced the register. */
+  wake(key: string, register: RegisterKey): Promise<unknown>;
 }
 
-const SPACE = '$wakeup';
 const RETRY_MS = 1000;
 const PACE_MS = 100;
-/** A host may join and leave between two reads of the members, so the registers are also listed periodically. */
 const LIST_MS = 60_000;
-/** With more registers than this, the interval grows, so that the rate of reads does not. */
-const LISTED_MAX = 10_000;
-
-export function wakeupKey(type: string, key: string): RegisterKey {
-  return registerKey(type, SPACE, type, key);
-}
-
-export function wakeupPrefix(type?: string): RegisterKey {
-  return prefixOf(SPACE, type);
-}
+/** Later wake-ups are left to a later listing. */
+const HORIZON_MS: number = 2 * LIST_MS;
 
 export class Wakeups {
+  readonly patrol: Patrol;
   readonly #host: WakeupHost;
-  /** An entry stays until its wake-up is sent. */
-  readonly #scheduled = new Map<string, { readonly dueMs: number; readonly timer: Timer }>();
-  readonly #due = new Fifo<string>();
+  /** A register stays until its wake-up has been answered. */
+  readonly #scheduled = new Map<RegisterKey, Timer>();
+  readonly #due = new Fifo<readonly [key: string, register: RegisterKey]>();
+  #dueCount = 0;
   #inFlight = 0;
   #isSending = false;
-  #nextListing = new AbortController();
 
   constructor(host: WakeupHost) {
     this.#host = host;
+    this.patrol = new Patrol(host, () => this.#list());
     onAbort(host.signal, () => {
-      for (const { timer } of this.#scheduled.values()) host.at.timers.drop(timer);
-      this.listSoon();
+      for (const timer of this.#scheduled.values()) host.at.timers.drop(timer);
     });
   }
 
-  add(key: string, dueMs: number): void {
+  /** The actors that are due and have not been woken yet. */
+  get overdue(): number {
+    return this.#dueCount + this.#inFlight;
+  }
+
+  /** Notes a commit that has changed the wake-up of an actor. */
+  replace(obsolete: Iterable<RegisterKey>, actor: Address, wakeup: Wakeup | undefined): void {
+    for (const register of obsolete) {
+      const timer = this.#scheduled.get(register);
+      if (timer !== undefined) this.#host.at.timers.drop(timer);
+      this.#scheduled.delete(register);
+    }
+    if (wakeup !== undefined) this.#add(actor.key, wakeupKey(actor, wakeup), wakeup[0]);
+  }
+
+  /** Returns false if the wake-up is beyond the horizon. */
+  #add(key: string, register: RegisterKey, dueMs: number): boolean {
     const { at, signal } = this.#host;
-    const known = this.#scheduled.get(key);
-    if (dueMs >= (known?.dueMs ?? Infinity) || signal.aborted) return;
-    if (known !== undefined && !at.timers.drop(known.timer)) return;
-    const timer = at.timers.add(dueMs - at.env.systemTime(), () => {
-      this.#due.push(key);
+    const delayMs = dueMs - at.env.systemTime();
+    if (delayMs > HORIZON_MS) return false;
+    if (this.#scheduled.has(register) || signal.aborted) return true;
+    const onDue = (): void => {
+      this.#due.push([key, register]);
+      this.#dueCount += 1;
       if (!this.#isSending) void this.#sendDue();
+    };
+    this.#scheduled.set(register, at.timers.add(delayMs, onDue));
+    return true;
+  }
+
+  /** Resolves to the time until the next listing. */
+  async #list(): Promise<number | null> {
+    const host = this.#host;
+    const { at, type, signal, wakeupsPerSecond } = host;
+    const whole = rangeIn(WAKEUPS, type);
+    const pages = await this.patrol.scan(whole, 0, async ({ key: register }) => {
+      // After an outage, any number of wake-ups may be overdue.
+      while (this.#dueCount > 2 * wakeupsPerSecond && !signal.aborted) await pause(at.env, PACE_MS, signal);
+      if (signal.aborted) return whole.to;
+      const { key, dueMs, shard } = parseWakeupKey(register);
+      const isTaken = host.owns(shard ?? shardOfActor(key)) && this.#add(key, register, dueMs);
+      return isTaken || shard === null ? null : this.patrol.startOfNextShard(WAKEUPS, shard);
     });
-    this.#scheduled.set(key, { dueMs, timer });
-  }
-
-  listSoon(): void {
-    this.#nextListing.abort();
-  }
-
-  /** Runs until the host stops. */
-  async keepListing(): Promise<void> {
-    const { at, signal } = this.#host;
-    while (!signal.aborted) {
-      const next = (this.#nextListing = new AbortController());
-      const count = await this.#list().catch(ignoreStoreError);
-      await pause(at.env, count === undefined ? RETRY_MS : LIST_MS * Math.max(1, count / LISTED_MAX), next.signal);
-    }
-  }
-
-  async #list(): Promise<number> {
-    const { at, type } = this.#host;
-    let count = 0;
-    for await (const found of registersAt(at).list(wakeupPrefix(type))) {
-      const key = nameInKey(found.key) as string;
-      if (this.#host.isResponsibleFor(key)) this.add(key, found.value as number);
-      count += 1;
-    }
-    return count;
+    return pages === null ? null : LIST_MS;
   }
 
   /** Sends a tenth of a second's wake-ups at a time, and keeps at most one second's worth in flight. */
@@ -96,21 +94,26 @@ export class Wakeups {
     this.#isSending = true;
     // The other timers of this turn join the first batch.
     await Promise.resolve();
-    while (this.#due.first !== undefined && !signal.aborted) {
+    while (this.#dueCount > 0 && !signal.aborted) {
       let sent = 0;
-      for (; sent < batchMax && this.#inFlight < wakeupsPerSecond && this.#due.first !== undefined; sent++)
-        this.#send(this.#due.shift() as string);
+      for (; sent < batchMax && this.#inFlight < wakeupsPerSecond && this.#dueCount > 0; sent++, this.#dueCount--)
+        this.#send(...(this.#due.shift() as [string, RegisterKey]));
       await pause(at.env, sent === 0 ? PACE_MS : (1000 * sent) / wakeupsPerSecond, signal);
     }
     this.#isSending = false;
   }
 
-  #send(key: string): void {
-    this.#scheduled.delete(key);
+  #send(key: string, register: RegisterKey): void {
+    if (!this.#scheduled.has(register)) return;
+    const onEnd = (isAnswered: boolean): void => {
+      this.#inFlight -= 1;
+      if (this.#scheduled.delete(register) && !isAnswered)
+        this.#add(key, register, this.#host.at.env.systemTime() + RETRY_MS);
+    };
     this.#inFlight += 1;
-    void this.#host
-      .wake(key)
-      .catch(() => this.add(key, this.#host.at.env.systemTime() + RETRY_MS))
-      .finally(() => (this.#inFlight -= 1));
+    this.#host.wake(key, register).then(
+      () => onEnd(true),
+      () => onEnd(false),
+    );
   }
 }

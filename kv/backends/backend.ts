@@ -1,37 +1,61 @@
 /** A store outside the nodes, such as Postgres. A node opens it once, on its system thread. */
 import type { Env } from '../../runtime/index.ts';
-import { KeyMap } from '../key-map.ts';
-import type { RegisterKey, Registers, Versioned } from './registers.ts';
+import type { HintListener, Registers } from './registers.ts';
+import type { Topic } from './subscriptions.ts';
 
 /**
  * While the store cannot be reached, the backend keeps reconnecting, and operations wait for it until their timeout.
  * They then reject with `no_quorum` if they cannot take effect, and with `unknown` otherwise.
  *
- * Unlike in Paxos buckets, a key is any string of bytes, not only an encoded term, and a prefix is a plain prefix of
- * those bytes. After a write, `current.value` is the very object that the change function returned.
+ * A backend also holds the keys of the buckets, which are not terms (register-order.ts).
  */
 export interface Backend extends Registers {
   /** Why operations cannot be served now, or null. It never contains a password. */
   readonly outage: string | null;
-  /** Returns one page of `list`, and needs no state between calls. The first cursor is the empty string. */
-  page(prefix: RegisterKey, cursor: string): Promise<Page>;
+  /** The cause of the outage if retrying cannot help, such as a wrong password. A start then rejects with it. */
+  readonly refusal?: Error | null;
+  /**
+   * SQL by which the application creates a register in a transaction of its own. `$1` is the sort key, `$2` the key and
+   * `$3` the bytes, all in base64. The key must never have been used. The write leaves no hint.
+   */
+  readonly insertStatement?: string | undefined;
+  /** The system time of the store's servers, as of the latest reply. It decides when keys expire. */
+  systemTime(): number;
+  /** Like `onChange`, but it can also select keys of a bucket. */
+  onTopic(topic: Topic, listener: HintListener): () => void;
+  /** Sends bytes to the `inbox` of another node, without storing them. They may be lost, repeated or reordered. */
+  post(node: string, datagram: string): void;
   /** Rejects the operations in flight and closes all connections. */
   close(): void;
 }
 
-export type ListedRegister = Versioned & { readonly key: RegisterKey };
+/** The registers as they were at one moment. */
+export interface RegisterSnapshot extends Pick<Registers, 'read' | 'page'> {
+  /** About how many registers it has. */
+  readonly size: number;
+  close(): Promise<unknown>;
+}
 
-export interface Page {
-  /** A register may appear on several pages, and a page may be empty. */
-  readonly registers: readonly ListedRegister[];
-  /** Null on the last page. */
-  readonly cursor: string | null;
+/** What a backup and a restore need beyond registers. The methods reject with a `StoreError`. */
+export interface Archive {
+  snapshot(): Promise<RegisterSnapshot>;
+  /** Makes the versions of new registers higher than this one. */
+  raiseVersions(version: number): Promise<void>;
+}
+
+export interface Inbox {
+  readonly node: string;
+  receive(datagram: string): void;
 }
 
 export interface BackendHost {
   readonly env: Env;
   /** Keeps the keys of this application apart from those of others. */
   readonly namespace: string;
+  /** Whether to refuse a store that does not exist yet, instead of creating it. */
+  readonly mustExist?: boolean | undefined;
+  /** Without it, the node receives no datagrams. */
+  readonly inbox?: Inbox | undefined;
   /** Loads an export of a package that the application has installed. Rejects with `module_not_found`. */
   load(name: string, exported?: string): Promise<unknown>;
   /** Called when `outage` has changed. */
@@ -43,15 +67,4 @@ export interface BackendHost {
   onDataLost(): void;
   /** Logs a problem that does not stop operations, such as the loss of one of three servers. */
   warn(detail: string): void;
-}
-
-/** Implements `list` with `page`. */
-export async function* listByPages(backend: Backend, prefix: RegisterKey): AsyncGenerator<ListedRegister> {
-  const listed = new KeyMap<true>();
-  for (let cursor: string | null = ''; cursor !== null;) {
-    const page: Page = await backend.page(prefix, cursor);
-    for (const register of page.registers)
-      if (!listed.has(register.key) && listed.set(register.key, true)) yield register;
-    cursor = page.cursor;
-  }
 }

@@ -7,6 +7,7 @@ import type { Scheduler } from '../../runtime/internal.ts';
 import type { Cell, Key, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import type { Operation } from '../paxos/operation.ts';
 import type { Proposer } from '../paxos/proposer-state.ts';
+import type { Selector } from '../selector.ts';
 import type { StoredAcceptor } from '../storage/table.ts';
 
 export interface LocalAcceptor {
@@ -43,6 +44,8 @@ export interface LocalProposer {
 /** Receives the acceptor's events and forwards them to watches. */
 export interface LocalLearner {
   readonly isWatched: boolean;
+  /** Calls `follow` for each present and future watch, and the function that it returns when that watch ends. */
+  followWith(follow: (selector: Selector) => () => void): void;
   isSelected(key: Key): boolean;
   onProposed(message: RegisterRequest): void;
   onChosen(key: Key, cell: Cell): void;

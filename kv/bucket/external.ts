@@ -1,11 +1,10 @@
-/** The parts of a bucket that differ in Postgres and Redis mode, where it uses the proposer of kv/node/external/. */
+/** The parts of a bucket that differ in Postgres and Redis mode, where it uses the proposer of kv/backends/buckets/. */
 import { isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 import { tryCall } from '../servers/processes.ts';
-import { KeyMap } from '../key-map.ts';
 import { proposerName } from './names.ts';
-import type { Selector } from '../selector.ts';
+import type { KeyRange } from '../order.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
 
@@ -14,14 +13,15 @@ export const EXTERNAL_MODE = 'Quorate.External';
 
 export interface PageRequest {
   readonly kind: 'page';
-  readonly selector: Selector | null;
-  readonly cursor: string;
+  readonly range: KeyRange;
+  readonly limit: number;
+  readonly valueBytes: number;
 }
 
-/** The cells of a page without their values. */
 export interface CellPage {
   readonly cells: Cells;
-  readonly cursor: string | null;
+  /** The part of the range that follows this page, or null if the range ends with it. */
+  readonly rest: KeyRange | null;
 }
 
 const SERVICE_POLL_MS = 50;
@@ -52,21 +52,25 @@ export async function startExternalProposer(shared: BucketContext, supervisor: S
   }
 }
 
-/** The equivalent of `streamCells` for a backend. */
-export async function* streamPages(
+/** Reads a page from the backend, with the first `valueBytes` of each value. Resolves to null if it is unavailable. */
+export async function requestBackendPage(
   at: Scheduler,
   bucket: string,
-  selector: Selector | null,
-): AsyncGenerator<Cells | null> {
+  range: KeyRange,
+  limit: number,
+  valueBytes: number,
+): Promise<CellPage | null> {
+  const call: PageRequest = { kind: 'page', range, limit, valueBytes };
   const proposer = nameAtom(proposerName(bucket));
-  const listed = new KeyMap<true>();
-  for (let cursor: string | null = ''; cursor !== null;) {
-    const call: PageRequest = { kind: 'page', selector, cursor };
-    const page = (await tryCall(at, (self) =>
-      callServer(self, proposer, call, BACKEND_PAGE_TIMEOUT_MS),
-    )) as CellPage | null;
-    if (page === null) return yield null;
-    yield page.cells.filter(([key]) => !listed.has(key) && listed.set(key, true));
-    cursor = page.cursor;
-  }
+  return (await tryCall(at, (self) => callServer(self, proposer, call, BACKEND_PAGE_TIMEOUT_MS))) as CellPage | null;
+}
+
+export interface Insertion {
+  readonly sql: string | null;
+}
+
+/** Asks for `Backend.insertStatement`. Resolves to null if the bucket does not run. */
+export async function requestInsertStatement(at: Scheduler, bucket: string): Promise<Insertion | null> {
+  const [proposer, call] = [nameAtom(proposerName(bucket)), { kind: 'insertion' }];
+  return (await tryCall(at, (self) => callServer(self, proposer, call, BACKEND_PAGE_TIMEOUT_MS))) as Insertion | null;
 }

@@ -1,5 +1,7 @@
 /**
- * Lists the keys of a bucket. Each page is requested from all connected members, and the pages of a quorum are merged.
+ * Lists the keys of a bucket in key order. Each page is requested from all connected members, and the pages of a quorum
+ * are merged.
+ *
  * listing-pages.ts is the member's side of this exchange, and disputes.ts resolves the keys on which members disagree.
  */
 import type { TimerHandle } from '../../runtime/index.ts';
@@ -7,7 +9,7 @@ import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime
 import { tryCall } from '../servers/processes.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
-import { decodeKey } from '../key.ts';
+import { ALL_KEYS, rangeAfter, rangeOfPrefix, sortKeyOf, sortPrefixOf, type KeyRange, type SortKey } from '../order.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import { joinTables } from '../paxos/entries.ts';
@@ -15,15 +17,26 @@ import type { Ballot, Cell, Config, Entry, Key, Member, NodeName } from '../paxo
 import { choice, quorumSize, sameMember } from '../paxos/quorum.ts';
 import { acceptorName, proposerName } from './names.ts';
 import { logStoreError } from '../servers/casts.ts';
-import { shardAt, SHARDS } from '../storage/keys/shards.ts';
-import { AcceptorServer } from './acceptor/acceptor-server.ts';
+import { VALUE_HEAD_BYTES } from '../storage/fields.ts';
+import { PROBE_KEY } from '../storage/storable.ts';
+import { AcceptorServer, type KeysRequest } from './acceptor/acceptor-server.ts';
 import { settleDisputes, type Cells, type NewestCells } from './disputes.ts';
-import { isExternal, streamPages } from './external.ts';
-import { isDisputed, PAGE_TIMEOUT_MS, readKeysPage, type KeysPage } from './listing-pages.ts';
+import { isExternal, requestBackendPage, type CellPage } from './external.ts';
+import {
+  headOf,
+  INDEXING,
+  isDisputed,
+  isReadable,
+  PAGE_ENTRIES_MAX,
+  readKeysPage,
+  type KeysPage,
+} from './listing-pages.ts';
 import { ProposerServer, queryReadiness } from './proposer/proposer-server.ts';
-import type { Selector } from '../selector.ts';
+import { selectsOf, type Selector } from '../selector.ts';
 
 const QUORUM_WAIT_MS = 10_000;
+/** How long a caller waits for a page from a remote member. */
+const PAGE_TIMEOUT_MS = 2000;
 /**
  * Remote members time out sooner than this. A request that takes longer shows that a thread of this node was blocked,
  * so its failure does not mean that the quorum is lost.
@@ -32,6 +45,7 @@ const STALLED_MS = PAGE_TIMEOUT_MS + 500;
 const LOCAL_PAGE_TIMEOUT_MS = STALLED_MS + 100;
 const STALLS_MS_MAX = 30_000;
 const STRAGGLER_WAIT_MS = 100;
+const INDEXING_WAIT_MS = 20;
 const RETRY_MS_MIN = 5;
 const RETRY_MS_MAX = 500;
 
@@ -42,19 +56,6 @@ export interface ListingCaller {
   readonly onWait?: (() => void) | undefined;
   /** The longest wait for a blocked thread. Default: 30 s. */
   readonly stallsMsMax?: number;
-}
-
-/** Yields the live keys in batches, decoded. Yields null and ends if fewer than a quorum of the members answer. */
-export async function* streamKeys(
-  at: Scheduler,
-  bucket: string,
-  selector: Selector | null,
-  caller: ListingCaller,
-): AsyncGenerator<unknown[] | null> {
-  for await (const cells of streamCells(at, bucket, selector, caller)) {
-    if (cells === null) return yield null;
-    yield cells.filter(([, cell]) => cell.live).map(([key]) => decodeKey(key));
-  }
 }
 
 /** Collects all pages of `streamCells` into one map. Resolves to null without a quorum. */
@@ -72,48 +73,83 @@ export async function collectCells(
   return all;
 }
 
-/** One page, merged from the pages of at least a quorum. */
-interface MergedPage {
-  readonly newest: NewestCells;
-  readonly next: number;
+export interface StreamOptions {
+  /** The listing starts after this key, which need not exist. */
+  readonly after?: Key | null;
+  /** The number of keys that the caller expects to need. It is the size of the first page, and later pages grow. */
+  readonly limit?: number;
+  /** Asks for the values, where a page can carry them. See `listPage`. */
+  readonly valueBytes?: number;
 }
 
 /**
- * Yields the cells of the selected keys (all keys if `selector` is null) page by page. The cells have no value and no
- * lifetime, and their history has only the newest change. Without a quorum it yields null and ends.
- *
- * If members disagree on whether a key exists, that is resolved. The other fields of a cell may come from a write that
- * is never chosen.
+ * Yields the cells of the selected keys (all keys if `selector` is null) in key order, in pages as `listPage` returns
+ * them. Without a quorum it yields null and ends.
  */
 export async function* streamCells(
   at: Scheduler,
   bucket: string,
   selector: Selector | null,
   caller: ListingCaller,
+  { after = null, limit = Infinity, valueBytes = 0 }: StreamOptions = {},
 ): AsyncGenerator<Cells | null> {
-  const state = await retryAfterStalls(at, bucket, caller, () => queryReadiness(at, bucket), Boolean);
-  if (state === null) return yield null;
-  if (isExternal(at)) return yield* streamPages(at, bucket, selector);
-  for (let from = 0; from < SHARDS;) {
-    const request = (): Promise<MemberPages | null> =>
-      retryAfterStalls(at, bucket, caller, () => requestFromMembers(at, bucket, selector, from), hasQuorumOfPages);
-    const requestPage = (isRetry: boolean): Promise<MergedPage | null> =>
-      requestFromQuorum(
-        at,
-        isRetry,
-        () => state.awaitsQuorum && caller.signal?.aborted !== true,
-        () => limitListings(at, `members of ${bucket}`, request, caller.onWait, hasQuorumOfPages),
-      );
-    const page = await requestPage(false);
+  const selects = selector === null ? null : selectsOf(selector);
+  const whole = rangeOfPrefix(sortPrefixOf(selector));
+  let range: KeyRange | null = after === null ? whole : rangeAfter(whole, sortKeyOf(after));
+  for (let size = limit; range !== null; size *= 2) {
+    const page: CellPage | null = await listPage(at, bucket, range, size, caller, valueBytes);
     if (page === null) return yield null;
-    const cells = await settleDisputes(at, bucket, page.newest, async () => (await requestPage(true))?.newest ?? null);
-    if (cells === null) return yield null;
-    yield cells;
-    from = page.next;
+    yield selects === null ? page.cells : page.cells.filter(([key]) => selects(key));
+    range = page.rest;
   }
 }
-/** Repeats a request that failed only because a thread of this node was blocked. @throws `timeout` */
 
+/**
+ * The first cells of a range in key order, at most `limit` of them. The page may include tombstones, and may be short
+ * or empty before the end of the range. Resolves to null without a quorum.
+ *
+ * In Postgres and Redis mode, the cells have the first `valueBytes` of their values. With Paxos, they have no lifetime,
+ * and their history has only the newest change. If members disagree on whether a key exists, that is resolved. A cell
+ * has the start of its value only if `valueBytes` is at most `VALUE_HEAD_BYTES` and a read could have returned the
+ * cell. The fields of a cell without a value may come from a write that is never chosen.
+ */
+export async function listPage(
+  at: Scheduler,
+  bucket: string,
+  range: KeyRange,
+  limit: number,
+  caller: ListingCaller,
+  valueBytes = 0,
+): Promise<CellPage | null> {
+  const state = await retryAfterStalls(at, bucket, caller, () => queryReadiness(at, bucket), Boolean);
+  if (state === null) return null;
+  if (range.from >= range.to) return { cells: [], rest: null };
+  const size = Math.min(limit, PAGE_ENTRIES_MAX);
+  if (isExternal(at)) return requestBackendPage(at, bucket, range, size, valueBytes);
+  const headBytes = valueBytes <= VALUE_HEAD_BYTES ? valueBytes : 0;
+  const awaitsQuorum = (): boolean => state.awaitsQuorum && caller.signal?.aborted !== true;
+  const requestPage = async (to: SortKey, isRetry: boolean): Promise<MergedPage | null> => {
+    const entriesMax = isRetry ? PAGE_ENTRIES_MAX : size;
+    const request = { kind: 'page', from: range.from, to, limit: entriesMax, valueBytes: headBytes } as const;
+    const askAll = (): Promise<MemberPages | null> =>
+      retryAfterStalls(at, bucket, caller, () => requestFromMembers(at, bucket, request), hasQuorumOfReplies);
+    const replies = await requestFromQuorum(at, awaitsQuorum, () =>
+      limitListings(at, `members of ${bucket}`, askAll, caller.onWait, hasQuorumOfReplies),
+    );
+    if (replies === null) return null;
+    if (pagesIn(replies).length >= quorumSize(replies.config.size)) return mergePages(replies, request, isRetry);
+    // Indexing a large table takes seconds. An empty page shows the caller that the members are answering.
+    await new Promise<void>((resolve) => at.env.setTimer(INDEXING_WAIT_MS, resolve));
+    return { newest: [], next: range.from };
+  };
+  const page = await requestPage(range.to, false);
+  if (page === null) return null;
+  const { newest, next } = page;
+  const settled = await settleDisputes(at, bucket, newest, async () => (await requestPage(next, true))?.newest ?? null);
+  return settled && { cells: settled, rest: next < range.to ? { from: next, to: range.to } : null };
+}
+
+/** Repeats a request that failed only because a thread of this node was blocked. @throws `timeout` */
 async function retryAfterStalls<T>(
   { env }: Scheduler,
   bucket: string,
@@ -137,10 +173,12 @@ async function retryAfterStalls<T>(
   return null;
 }
 
-function hasQuorumOfPages(replies: MemberPages | null): boolean {
-  return (
-    replies !== null && replies.pages.filter(([, page]) => page !== null).length >= quorumSize(replies.config.size)
-  );
+function pagesIn({ pages }: MemberPages): KeysPage[] {
+  return pages.flatMap(([, page]) => (page === null ? [] : [page]));
+}
+
+function hasQuorumOfReplies(replies: MemberPages | null): boolean {
+  return replies !== null && pagesIn(replies).length + replies.indexingCount >= quorumSize(replies.config.size);
 }
 
 /**
@@ -149,32 +187,53 @@ function hasQuorumOfPages(replies: MemberPages | null): boolean {
  */
 async function requestFromQuorum(
   { env }: Scheduler,
-  isRetry: boolean,
   awaitsQuorum: () => boolean,
   requestAll: () => Promise<MemberPages | null>,
-): Promise<MergedPage | null> {
+): Promise<MemberPages | null> {
   const deadlineMs = env.now() + QUORUM_WAIT_MS;
   for (let waitMs = RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
     const replies = await requestAll();
-    const pages = replies?.pages.flatMap(([, page]) => (page === null ? [] : [page])) ?? [];
-    if (replies !== null && hasQuorumOfPages(replies)) return mergePages(pages, replies.config, isRetry);
-    const isConnected = replies !== null && pages.length + replies.nonVotingCount >= quorumSize(replies.config.size);
+    if (hasQuorumOfReplies(replies)) return replies;
+    const isConnected =
+      replies !== null &&
+      pagesIn(replies).length + replies.indexingCount + replies.nonVotingCount >= quorumSize(replies.config.size);
     if (!(isConnected || awaitsQuorum()) || env.now() >= deadlineMs) return null;
     await new Promise<void>((resolve) => env.setTimer(waitMs, resolve));
   }
 }
 
-/** Merges the members' pages. They may end at different shards, so only the shards that all of them cover are used. */
-function mergePages(pages: readonly KeysPage[], config: Config, isRetry: boolean): MergedPage {
-  const next = Math.min(...pages.map((page) => page.next));
-  const found: NewestCells = [];
+/** The newest cells up to the sort key `next`, in key order, merged from the pages of at least a quorum. */
+interface MergedPage {
+  readonly newest: NewestCells;
+  readonly next: SortKey;
+}
+
+/**
+ * Merges the members' pages, up to the end of the one that ends first. Beyond that end, a key that this member holds
+ * would count as absent there, and an acknowledged write could be missed.
+ */
+function mergePages(
+  replies: MemberPages,
+  { from, limit }: KeyRange & { readonly limit: number },
+  isRetry: boolean,
+): MergedPage {
+  const pages = pagesIn(replies);
+  const end = pages.map(({ next }) => next).reduce((a, b) => (a < b ? a : b));
+  const found: { readonly sortKey: SortKey; readonly cell: NewestCells[number] }[] = [];
   for (const [key, held] of joinTables(pages.map(({ entries }) => entries))) {
-    if (held === null || shardAt(key) >= next) continue;
-    const newest = choice(held);
-    if (newest !== null)
-      found.push([key, newest.cell, isDisputed(newest, held, config, isRetry) ? newest.acceptedAt : null]);
+    if (held === null || key === PROBE_KEY) continue;
+    const [sortKey, newest] = [sortKeyOf(key), choice(held)];
+    if (newest === null || sortKey < from || sortKey >= end) continue;
+    const disputedAt = isDisputed(newest, held, replies.config, isRetry) ? newest.acceptedAt : null;
+    const keepsValue = newest.cell.value === null || isReadable(newest, held, replies.config);
+    found.push({ sortKey, cell: [key, keepsValue ? newest.cell : headOf(newest.cell), disputedAt] });
   }
-  return { newest: found, next };
+  found.sort(bySortKey);
+  return { newest: found.slice(0, limit).map(({ cell }) => cell), next: found[limit]?.sortKey ?? end };
+}
+
+function bySortKey(a: { readonly sortKey: SortKey }, b: { readonly sortKey: SortKey }): number {
+  return a.sortKey < b.sortKey ? -1 : 1;
 }
 
 /** Each member's entry for a key, or null for a member that does not answer. Null if the members are unknown. */
@@ -183,7 +242,7 @@ export async function collectInstance(
   bucket: string,
   key: Key,
 ): Promise<Map<NodeName, Entry | null | undefined> | null> {
-  const replies = await requestFromMembers(at, bucket, { kind: 'key', key }, 0, true);
+  const replies = await requestFromMembers(at, bucket, { kind: 'entry', key }, true);
   if (replies === null) return null;
   return new Map(replies.pages.map(([name, page]) => [name, page === null ? null : page.entries[0]?.[1]]));
 }
@@ -193,14 +252,14 @@ export async function collectInstance(
  * inconclusive, and the caller must then read the key.
  */
 export async function isUnchanged(at: Scheduler, bucket: string, key: Key, change: Ballot): Promise<boolean> {
-  const replies = await requestFromMembers(at, bucket, { kind: 'key', key }, 0);
+  const replies = await requestFromMembers(at, bucket, { kind: 'entry', key });
   if (replies === null) return false;
   const cells = replies.pages.map(([, page]) => page?.entries[0]?.[1].cell);
   const same = cells.filter((cell) => cell?.live === true && sameBallot(newestChange(cell), change));
   return same.length >= quorumSize(replies.config.size);
 }
 
-/** A member's page. It is null if the member is not connected, does not answer or does not vote. */
+/** A member's page. It is null if the member is not connected, does not answer, does not vote or is indexing. */
 type MemberPage = readonly [NodeName, KeysPage | null];
 
 interface MemberPages {
@@ -208,6 +267,8 @@ interface MemberPages {
   readonly pages: readonly MemberPage[];
   /** The number of members that replied that they do not vote. */
   readonly nonVotingCount: number;
+  /** The number of members that replied that their index is not ready. */
+  readonly indexingCount: number;
 }
 
 /**
@@ -216,34 +277,32 @@ interface MemberPages {
 async function requestFromMembers(
   at: Scheduler,
   bucket: string,
-  selector: Selector | null,
-  from: number,
+  request: KeysRequest,
   waitsForAll = false,
 ): Promise<MemberPages | null> {
   const proposer = nameAtom(proposerName(bucket));
   const view = await tryCall(at, (self) => ProposerServer.call(proposer, { kind: 'view' }, { self }));
   const config = view?.config;
   if (!view || config == null) return null;
-  let nonVotingCount = 0;
+  const call = waitsForAll ? request : { ...request, epoch: config.epoch };
+  const range = request.kind === 'page' ? request : ALL_KEYS;
+  let [nonVotingCount, indexingCount] = [0, 0];
   const requestFromMember = async (member: Member): Promise<MemberPage> => {
     const { name } = member;
     if (!view.present.some((p) => sameMember(p, member))) return [name, null];
     const acceptor = tuple2(nameAtom(acceptorName(bucket)), nameAtom(name));
     const answer = await tryCall(at, async (self) => {
-      const request = { kind: 'keys', selector, from, ...(waitsForAll ? {} : { epoch: config.epoch }) } as const;
       const timeoutMs = name === self.node ? LOCAL_PAGE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
-      const page = await AcceptorServer.call(acceptor, request, { self, timeoutMs });
+      const page = await AcceptorServer.call(acceptor, call, { self, timeoutMs });
       if (page === null) nonVotingCount += 1;
-      return page;
+      if (page === INDEXING) indexingCount += 1;
+      return page === INDEXING ? null : page;
     });
-    return [
-      name,
-      answer === null ? null : readPageOrNull(at, bucket, name, () => readKeysPage(answer, from, selector)),
-    ];
+    return [name, answer === null ? null : readPageOrNull(at, bucket, name, () => readKeysPage(answer, range))];
   };
   const enough = waitsForAll ? Infinity : quorumSize(config.size);
   const pages = await allOrEnough(at, config.members.map(requestFromMember), enough);
-  return { config, pages, nonVotingCount };
+  return { config, pages, nonVotingCount, indexingCount };
 }
 
 /** Treats a malformed page as no answer, because the other members may still form a quorum. */
@@ -283,7 +342,7 @@ function allOrEnough(
   });
 }
 
-/** The most concurrent requests per queue. It is high because a member scans its table once for concurrent requests. */
+/** The most concurrent requests per queue. */
 export const CONCURRENT_LISTINGS_MAX = 256;
 
 interface ListingQueue {
@@ -296,8 +355,8 @@ interface ListingQueue {
 const listingQueues: WeakMap<Scheduler, Map<string, ListingQueue>> = new WeakMap();
 
 /**
- * Limits the concurrent listing requests of a thread, with one queue per `name`. Members drop requests that have waited
- * too long, so most of a burst of thousands would find no quorum. A request that gets no answer while others do is
+ * Limits the concurrent listing requests of a thread, with one queue per `name`. Most of a burst of thousands would
+ * otherwise time out in the members' mailboxes. A request that gets no answer while others do is
  * retried.
  */
 export async function limitListings<T>(

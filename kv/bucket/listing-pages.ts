@@ -1,36 +1,56 @@
 /**
- * A member's side of a key listing: it produces pages of its entries without their values. See list-keys.ts for the
- * caller's side.
+ * A member's side of a key listing: it produces pages of its entries with at most the first bytes of their values.
+ * See list-keys.ts for the caller's side.
  */
-import type { Env } from '../../runtime/index.ts';
-import { afterTurn } from '../../runtime/internal.ts';
+import type { KeyRange, SortKey } from '../order.ts';
 import { sameBallot } from '../paxos/ballot.ts';
-import type { Cell, Config, Holding, Key, KeyedEntry } from '../paxos/messages.ts';
+import type { Cell, Config, Holding, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
 import { readEntries, writeEntry } from '../storage/entry-fields.ts';
-import { fieldsOf, malformed, readAll, readCount, writeCount } from '../storage/fields.ts';
-import { bodyOf, commonPart, selectsOf, type Selector } from '../selector.ts';
+import { fieldsOf, malformed, readAll, readText, writeText } from '../storage/fields.ts';
+import type { KeyTable } from '../storage/keys/key-table.ts';
 import { assertEntry } from '../storage/storable.ts';
 
-/** The entries of one or more whole shards. `next` is the first shard of the next page. */
+/** The most entries in a page. A member produces a page in one step, which takes a few milliseconds. */
+export const PAGE_ENTRIES_MAX = 1000;
+/** A page ends once its keys have this size. */
+const PAGE_KEY_BYTES = 1024 * 1024;
+
+/** The reply of a member that is still building the index of its table. */
+export const INDEXING = 'indexing';
+
+/** All of a member's entries from the start of a range up to the sort key `next`, which is exclusive. */
 export interface KeysPage {
-  readonly next: number;
+  readonly next: SortKey;
   readonly entries: readonly KeyedEntry[];
 }
 
-/** Encodes the entries of the selected keys without their values, or those of all keys if `selector` is null. */
-export function writeKeysPage({ next, entries }: KeysPage, selector: Selector | null): Uint8Array {
-  const selects = selector === null ? null : selectsOf(selector);
+/** The first entries of a range. The table must be indexed. */
+export function pageOf(table: KeyTable, { from, to }: KeyRange, limit: number): KeysPage {
+  const entries: KeyedEntry[] = [];
+  let bytes = 0;
+  for (const [sortKey, key, entry] of table.inOrder(from)) {
+    if (sortKey >= to) break;
+    if (entries.length >= Math.min(limit, PAGE_ENTRIES_MAX) || bytes >= PAGE_KEY_BYTES)
+      return { next: sortKey, entries };
+    entries.push([key, entry]);
+    bytes += key.length;
+  }
+  return { next: to, entries };
+}
+
+/** Encodes a page with the first `valueBytes` of each value, and without the entries that hold only a promise. */
+export function writeKeysPage({ next, entries }: KeysPage, valueBytes = 0): Uint8Array {
   return fieldsOf((writer) => {
-    writeCount(writer, next);
+    writeText(writer, next);
     for (const [key, entry] of entries) {
       const { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = entry;
-      if (cell === null || selects?.(key) === false) continue;
+      if (cell === null) continue;
       writeEntry(writer, key, {
         promised,
         acceptedAt,
         fast,
-        cell: withoutValue(cell),
+        cell: headOf(cell, valueBytes),
         chosen,
         acceptedEpoch,
         lowWaterBefore,
@@ -56,131 +76,31 @@ export function isDisputed(newest: Choice, held: readonly Holding[], config: Con
   return !knownChosen(newest, held, config) || (!isRetry && alike < quorumSize(config.size));
 }
 
-/** The most entries processed per event loop turn. A page of a large table has thousands. */
-export const ENTRIES_PER_TURN = 500;
-
-/** Collects a page from `KeyTable.from`, yielding to the event loop in between. */
-export async function gatherKeysPage(walk: Iterator<KeyedEntry, number>, env: Env): Promise<KeysPage> {
-  const entries: KeyedEntry[] = [];
-  for (let step = walk.next(); ; step = walk.next()) {
-    if (step.done === true) return { next: step.value, entries };
-    if (entries.push(step.value) % ENTRIES_PER_TURN === 0) await afterTurn(env);
-  }
-}
-
-/** How long a caller waits for a page from a remote member. */
-export const PAGE_TIMEOUT_MS = 2000;
-/** The size limit for all queued requests. Further requests are dropped, which their callers treat as a lost reply. */
-const WAITING_BYTES_MAX = 2 ** 25;
-/** An upper estimate of the memory that a queued request takes. */
-const REQUEST_BYTES = 2048;
-const TURN_MS = 2;
-
-interface QueuedRequest {
-  readonly selector: Selector | null;
-  readonly atMs: number;
-  readonly answer: (page: Uint8Array) => void;
+/**
+ * Whether a read could have returned the newest cell (PROTOCOL.md, 4), so that its version and its value can be used.
+ * For the reasons given at `isDisputed`, that takes both a chosen hint and a quorum that holds the cell.
+ */
+export function isReadable(newest: Choice, held: readonly Holding[], config: Config): boolean {
+  const holders = held.filter(
+    ({ fast, acceptedAt }) => fast === newest.fast && sameBallot(acceptedAt, newest.acceptedAt),
+  );
+  return holders.length >= quorumSize(config.size) && holders.some(({ chosen }) => chosen);
 }
 
 /**
- * Serves page requests one page at a time, because many concurrent scans would fill the heap. All waiting requests for
- * a page share one scan, which matters because every prefix watch polls. Requests whose callers have timed out are
- * skipped.
+ * A cell without its lifetime and older history, and with only the first bytes of its value. The fields are listed
+ * because spreads are slow on Node 20.
  */
-export class Lister {
-  readonly #env: Env;
-  readonly #gather: (from: number) => Promise<KeysPage>;
-  readonly #waiting: Map<number, QueuedRequest[]> = new Map();
-  #bytes = 0;
-  #isBusy = false;
-  /** The time at which the lister last resumed after yielding to the event loop. */
-  #resumedAtMs = 0;
-
-  constructor(env: Env, gather: (from: number) => Promise<KeysPage>) {
-    this.#env = env;
-    this.#gather = gather;
-  }
-
-  /** Queues a request for the page that starts at the shard `from`. Rejects if `gather` or any `answer` throws. */
-  async request(from: number, prefix: Key | null, answer: QueuedRequest['answer']): Promise<void> {
-    const selector = prefix === null ? null : ({ kind: 'prefix', prefix } as const);
-    if (this.#bytes + bytesOf(selector) > WAITING_BYTES_MAX) return;
-    this.#bytes += bytesOf(selector);
-    const requests = this.#waiting.get(from) ?? [];
-    requests.push({ selector, atMs: this.#env.now(), answer });
-    this.#waiting.set(from, requests);
-    if (this.#isBusy) return;
-    this.#isBusy = true;
-    // The iteration also visits the entries that are added to the Map meanwhile.
-    for (const [next, all] of this.#waiting) {
-      this.#waiting.delete(next);
-      await this.#serve(next, all);
-    }
-    this.#isBusy = false;
-  }
-
-  async #serve(from: number, requests: readonly QueuedRequest[]): Promise<void> {
-    const env = this.#env;
-    let narrow: Narrow | null = null;
-    for (const { selector, atMs, answer } of requests) {
-      if (env.now() - atMs < PAGE_TIMEOUT_MS) {
-        narrow ??= narrowing(await this.#gather(from), requests.length);
-        answer(writeKeysPage(narrow(selector), selector));
-      }
-      this.#bytes -= bytesOf(selector);
-      if (env.now() - this.#resumedAtMs < TURN_MS) continue;
-      await afterTurn(env);
-      this.#resumedAtMs = env.now();
-    }
-  }
-}
-
-/** Returns a subset of a page that contains at least the selected keys. */
-type Narrow = (selector: Selector | null) => KeysPage;
-
-/** From this number of requests on, sorting the page once is cheaper than scanning it for each request. */
-const SORT_REQUESTS_MIN = 16;
-
-function narrowing(page: KeysPage, requestCount: number): Narrow {
-  if (requestCount < SORT_REQUESTS_MIN) return () => page;
-  const sorted = page.entries.map((entry) => ({ body: bodyOf(entry[0]), entry }));
-  sorted.sort((a, b) => (a.body < b.body ? -1 : 1));
-  return (selector) => {
-    const start = selector === null ? '' : commonPart(selector);
-    let low = 0;
-    for (let high = sorted.length; low < high;) {
-      const middle = (low + high) >>> 1;
-      if ((sorted[middle]?.body ?? '') < start) low = middle + 1;
-      else high = middle;
-    }
-    let end = low;
-    while (sorted[end]?.body.startsWith(start) === true) end += 1;
-    return { next: page.next, entries: sorted.slice(low, end).map(({ entry }) => entry) };
-  };
-}
-
-function bytesOf(selector: Selector | null): number {
-  return REQUEST_BYTES + (selector?.kind === 'prefix' ? selector.prefix.length : 0);
-}
-
-/** A cell without its value, lifetime and older history. The fields are listed because spreads are slow on Node 20. */
-export function withoutValue({ live, once, created, history, historyCut, fencing }: Cell): Cell {
-  const head = { live, once, value: null, created, bind: null, history: history.slice(0, 1), historyCut };
+export function headOf({ live, once, value, created, history, historyCut, fencing }: Cell, valueBytes = 0): Cell {
+  const cut = valueBytes > 0 && typeof value === 'string' ? value.slice(0, valueBytes) : null;
+  const head = { live, once, value: cut, created, bind: null, history: history.slice(0, 1), historyCut };
   return fencing === undefined ? head : { ...head, fencing };
 }
 
-/**
- * Decodes a page that was requested with `from` and `selector`.
- *
- * @throws `bad_frame` if the page is malformed or does not match the request
- */
-export function readKeysPage(bytes: unknown, from = 0, selector: Selector | null = null): KeysPage {
-  const page = readAll(bytes, (reader) => ({ next: readCount(reader), entries: readEntries(reader) }));
-  if (page.next <= from) throw malformed('the key listing cursor did not advance');
-  const selects = selector === null ? null : selectsOf(selector);
-  for (const entry of page.entries) {
-    assertEntry(entry);
-    if (selects?.(entry[0]) === false) throw malformed('a key listing contains a key that was not requested');
-  }
+/** Decodes a page of the range. @throws `bad_frame` if the page is malformed or does not end within the range */
+export function readKeysPage(bytes: unknown, { from, to }: KeyRange): KeysPage {
+  const page = readAll(bytes, (reader) => ({ next: readText(reader), entries: readEntries(reader) }));
+  if (page.next <= from || page.next > to) throw malformed('the key listing cursor did not advance within its range');
+  for (const entry of page.entries) assertEntry(entry);
   return page;
 }

@@ -12,6 +12,7 @@ import { nameAtom, tuple2, tuple3, type TermWriter } from '../../runtime/interna
 import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../runtime/index.ts';
 import { valueBytes } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
+import { swapChange } from './swap.ts';
 import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';
@@ -65,6 +66,8 @@ export type OperationRequest =
       readonly lifetime: Lifetime | null | 'kept';
       readonly expected: Expected;
     })
+  /** The swap of kv/backends/registers.ts. Its result is the new version, or 0 after a conflict. */
+  | (BaseRequest & { readonly kind: 'swap'; readonly version: number; readonly value: string | null })
   | (FencedRequest & { readonly kind: 'touch'; readonly lifetime: Lifetime | null })
   /** Raises the token in the key's fencing record without changing its value. */
   | (BaseRequest & { readonly kind: 'fence'; readonly guard: FencingRecord });
@@ -98,7 +101,7 @@ export type Settle = (settled: Settled) => void;
 const RUN: Atom = nameAtom('$run');
 const CANCEL: Atom = nameAtom('$cancel');
 const OUTCOMES: Atom = nameAtom('$outcomes');
-const KINDS: readonly OperationRequest['kind'][] = ['get', 'put', 'claim', 'write', 'touch', 'fence'];
+const KINDS: readonly OperationRequest['kind'][] = ['get', 'put', 'claim', 'write', 'touch', 'fence', 'swap'];
 
 export function createOperationOf(request: LocalRequest, env: Env, nowMs: number, settle: Settle): Operation {
   const operation = createByKind(request, env, nowMs, settle);
@@ -122,12 +125,14 @@ function createByKind(request: LocalRequest, env: Env, nowMs: number, settle: Se
   }
 }
 
-type ChangeRequest = LocalRequest & { readonly kind: 'write' | 'touch' | 'fence' | 'change' };
+type ChangeRequest = LocalRequest & { readonly kind: 'write' | 'swap' | 'touch' | 'fence' | 'change' };
 
 function changeOf(request: ChangeRequest): Change {
   switch (request.kind) {
     case 'write':
       return withFencing(writeChange(request.expected, request.value, request.lifetime), request.guard);
+    case 'swap':
+      return swapChange(request.version, request.value);
     case 'touch':
       return withFencing(touchChange(request.lifetime), request.guard);
     case 'fence':
@@ -169,6 +174,7 @@ const LIFETIME = 4;
 const KEPT = 8;
 const GUARD = 16;
 const NO_TIMEOUT = 32;
+const TTL = 64;
 
 export function pushRun(writer: TermWriter, id: number, request: OperationRequest, isCancellable: boolean): void {
   const { kind, key, timeoutMs } = request;
@@ -181,7 +187,7 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
   writer.u8(
     (isCancellable ? CANCELLABLE : 0) |
       (value !== null ? VALUE : 0) |
-      (lifetime === 'kept' ? KEPT : lifetime !== null ? LIFETIME : 0) |
+      (lifetime === 'kept' ? KEPT : lifetime !== null ? LIFETIME | (lifetime.isTtl === true ? TTL : 0) : 0) |
       (guard !== null ? GUARD : 0) |
       (hasNoTimeout ? NO_TIMEOUT : 0),
   );
@@ -190,6 +196,7 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
   if (value !== null) writeText(writer, value);
   if (lifetime !== null && lifetime !== 'kept') writeLifetime(writer, lifetime);
   if (guard !== null) writeFencing(writer, guard);
+  if (kind === 'swap') writeCount(writer, request.version);
   if (kind !== 'write') return;
   const { expected } = request;
   writer.u8(typeof expected === 'string' ? EXPECTED.indexOf(expected) : EXPECTED.length);
@@ -221,9 +228,11 @@ function readRun(reader: FieldReader, kind: OperationRequest['kind'], bits: numb
   const key = readText(reader);
   const timeoutMs = (bits & NO_TIMEOUT) !== 0 ? Infinity : readCount(reader);
   const value = (bits & VALUE) === 0 ? null : readText(reader);
-  const lifetime = (bits & LIFETIME) === 0 ? null : readLifetime(reader);
+  const stored = (bits & LIFETIME) === 0 ? null : readLifetime(reader);
+  const lifetime = stored === null || (bits & TTL) === 0 ? stored : Object.assign(stored, { isTtl: true });
   const guard = (bits & GUARD) === 0 ? null : readFencing(reader);
   if (kind === 'get') return { kind, key, timeoutMs };
+  if (kind === 'swap') return { kind, key, version: readCount(reader), value, timeoutMs };
   if (kind === 'write') {
     const expected = EXPECTED[reader.u8()] ?? readBallot(reader);
     return { kind, key, value, lifetime: (bits & KEPT) !== 0 ? 'kept' : lifetime, expected, guard, timeoutMs };
@@ -261,15 +270,22 @@ const OUTCOME_KINDS: readonly Settled['kind'][] = [
 ];
 
 /** Appends an outcome. The result of a put is omitted, because it equals the value of the cell. */
-export function pushOutcome(writer: TermWriter, id: number, outcome: Settled, isPut: boolean): void {
+export function pushOutcome(writer: TermWriter, id: number, outcome: Settled, request: OperationRequest): void {
   writeCount(writer, id);
   writer.u8(OUTCOME_KINDS.indexOf(outcome.kind));
   if (outcome.kind === 'refused') writer.term(outcome.message);
   if (outcome.kind !== 'ok' && outcome.kind !== 'applied') return;
-  writer.term(isPut ? null : outcome.result);
+  writer.term(request.kind === 'put' ? null : outcome.result);
   if (outcome.kind === 'applied') return;
-  writeFlag(writer, outcome.cell !== null);
-  if (outcome.cell !== null) writeCell(writer, outcome.cell);
+  const cell = needsCell(request, outcome.result) ? outcome.cell : null;
+  writeFlag(writer, cell !== null);
+  if (cell !== null) writeCell(writer, cell);
+}
+
+/** The caller of a swap or of an unconditional write has no use for the cell that it has just written. */
+function needsCell(request: OperationRequest, result: unknown): boolean {
+  if (request.kind === 'swap') return result === 0;
+  return request.kind !== 'write' || request.expected !== 'any' || result !== 'written';
 }
 
 export function isOutcomesTerm(term: unknown): term is readonly [Atom, Uint8Array] {

@@ -2,6 +2,7 @@
  * Checks the options of an operation against a table of rules. An unknown or invalid option is an `invalid_value` that
  * names it. Build each table once, at module level, because the check runs on every read and write.
  */
+import { hasFields, suggestOption } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { invalid } from '../key.ts';
 import { isBoolean, isDuration, type Shape } from '../servers/shape.ts';
@@ -32,18 +33,36 @@ export function oneOf(...choices: readonly string[]): OptionRule {
 
 /** Returns null if all options are valid. Unknown options are refused, so that a misspelled one is not ignored. */
 export function findInvalidOption(options: unknown, rules: OptionRules): ReturnType<typeof invalid> | null {
-  if (typeof options !== 'object' || options === null) return invalid('options', 'options must be an object');
+  if (!hasFields(options)) {
+    const example = Object.hasOwn(rules, 'ttlMs') ? ', such as { ttlMs: 60_000 }' : '';
+    return invalid('options', `options must be an object${example}`);
+  }
   for (const name in options) {
-    if (!Object.hasOwn(rules, name))
-      return invalid(
-        `options.${name}`,
-        `there is no option ${name}. The options are ${Object.keys(rules).join(', ')}.`,
-      );
+    if (!Object.hasOwn(rules, name)) return unknownOption(name, Object.keys(rules));
     const rule = rules[name] as OptionRule;
     const value = (options as Readonly<Record<string, unknown>>)[name];
-    if (value !== undefined && !rule[0](value)) return invalid(`options.${name}`, `${name} must be ${rule[1]}`);
+    if (value !== undefined && !rule[0](value))
+      return invalid(`options.${name}`, `${name} must be ${rule[1]}${numberHint(value, rule[0])}`);
   }
   return null;
+}
+
+function unknownOption(name: string, known: readonly string[]): ReturnType<typeof invalid> {
+  const isIfAbsent = /^nx$/i.test(name) && known.includes('ttlMs');
+  const hint = isIfAbsent
+    ? ' To write only a missing key, use kv.compareAndSet(key, null, value).'
+    : suggestOption(name, known);
+  return invalid(`options.${name}`, `there is no option ${name}.${hint} The options are ${known.join(', ')}.`);
+}
+
+/** Continues "<option> must be ..." if the value is a string or a Date in place of a number. */
+export function numberHint(value: unknown, isValid: Shape = isPositive): string {
+  if (!isValid(1000)) return '';
+  if (value instanceof Date) return ', not a Date; for the time that is left, write date.getTime() - Date.now()';
+  if (typeof value !== 'string') return '';
+  return isValid(Number(value)) && value.trim() !== ''
+    ? `, not a string; write ${Number(value)}, or convert it with Number()`
+    : ', not a string';
 }
 
 /** @throws `invalid_value` */

@@ -1,4 +1,4 @@
-/** The errors of locks, leaders, singletons, actors and cron, in the format of runtime/error-messages.ts. */
+/** The errors of locks, leaders, singletons and `once`, in the format of runtime/error-messages.ts. */
 import { storeErrorFactory, type StoreError, type StoreErrorFactory } from '../errors.ts';
 
 export const COORDINATION_ERRORS = {
@@ -11,6 +11,10 @@ export const COORDINATION_ERRORS = {
   lock_queue_full: [
     'overloaded',
     'The queue of the lock on <name> has reached 1 MiB. Use fewer holders or smaller leader values.',
+  ],
+  lock_waiters_full: [
+    'overloaded',
+    'This thread already has <limit> calls that wait for locks. Start fewer calls at a time.',
   ],
   lock_outside_process: [
     'no_process',
@@ -61,60 +65,11 @@ export const COORDINATION_ERRORS = {
     'overloaded',
     'The singleton <name> is starting, and <limit> calls are already waiting for it.',
   ],
-  singleton_not_linked: [
-    'noconnection',
-    'The singleton <name> runs on <node>, which is on another machine and accepts no connections. Start all instances with the option listen.',
-  ],
   singleton_nowhere: ['stopped', 'This node is shutting down, and no other node can start the singleton <name>.'],
   placement_failed: ['invalid_value', 'The placement function of <name> must return one of <nodes>: <why>'],
 
-  // Durable actors
-  actor_constructed: ['invalid_value', 'An actor cannot be created with new. Use actors(type, <name>).get(key).'],
-  actor_outside_call: [
-    'invalid_value',
-    '<actor>: <operation> is available only while a method or onActivate runs. Await the work that uses it.',
-  ],
-  actor_state_too_large: [
-    'invalid_value',
-    '<actor>: state and timers exceed <limit> bytes, mostly in <path>. The call was rolled back. Split the data over more actors.',
-  ],
-  actor_method_missing: [
-    'no_method',
-    '<actor> runs on <node>, whose class has no method <method>. Deploy a new method everywhere before calling it.',
-  ],
-  actor_cycle: ['call_cycle', 'This call would wait for itself: <cycle>. Pass the data along, or use a timer.'],
-  actor_overloaded: ['overloaded', '<actor> already has <limit> waiting calls. Retry later, or raise queueMax.'],
-  actor_claimed: ['lock_lost', 'Another activation has claimed <actor>.'],
-  actor_call_forgotten: ['too_old', '<call> may have run, but its result is no longer stored. It was not run again.'],
-  actor_call_timeout: [
-    'timeout',
-    '<call> got no reply within <timeoutMs> ms and may have taken effect. The actor is busy, or there is no quorum.',
-  ],
-  actor_no_host: [
-    'timeout',
-    '<call> found no host within <timeoutMs> ms. No reachable instance hosts this type, or there is no quorum.',
-  ],
-  actor_call_aborted: ['aborted', 'The wait for <call> was aborted.'],
-  actor_call_stopped: ['stopped', 'This node stopped before <call> got its reply.'],
-  actor_not_linked: [
-    'noconnection',
-    '<actor> runs on <node>, which is on another machine and accepts no connections. Start all instances with the option listen.',
-  ],
-
-  // Cron and once
+  // Arguments and once
   invalid_argument: ['invalid_value', '<operation>: <path> must be <expected>.'],
-  cron_invalid_expression: [
-    'invalid_value',
-    "cron: '<expression>' is not a cron expression like '0 6 * * *'. <detail>",
-  ],
-  cron_never_matches: ['invalid_value', "cron: '<expression>' matches no time in the future."],
-  cron_not_found: ['invalid_value', '<operation>: there is no schedule <name>.'],
-  cron_queue_full: ['overloaded', 'cron.run: <limit> ticks of <name> are already waiting.'],
-  cron_run_queued: ['unknown', 'cron.run: the new run of <name> starts after the calling job, which cannot await it.'],
-  cron_outcome_lost: ['unknown', 'cron.run: <name> was removed, or its history no longer contains this run.'],
-  cron_timed_out: ['timeout', 'The job took longer than <timeoutMs> ms.'],
-  cron_run_replaced: ['aborted', 'The next tick has replaced this run.'],
-  tick_claim_timed_out: ['timeout', 'Skipped a tick of <name>, because there was no quorum for <timeoutMs> ms.'],
   once_timed_out: ['timeout', 'once: timed out waiting for <name>. Another caller runs it, or there is no quorum.'],
   once_aborted: ['aborted', 'once: the wait for <name> was aborted.'],
   once_result_unstorable: [

@@ -1,11 +1,12 @@
 /**
  * `{ global: name }`: a process name that is unique in the cluster. The name is a lock that the process holds, so a
  * process that loses its node's lease exits with `{lock_lost, Name}` before another process can register the name.
- * Lookups are linearizable reads. Without a quorum, lookups and starts reject with `no_quorum`, and casts are dropped.
+ * Lookups are linearizable reads. Without a quorum, lookups and starts reject with `no_quorum`, and casts are dropped
+ * and logged.
  */
 import { Exit, type Pid, type Self } from '../../runtime/index.ts';
-import { innerOf, type Scheduler } from '../../runtime/internal.ts';
-import { setGlobalRegistry } from '../../supervisors/start/names.ts';
+import { describeValue, innerOf, messageOf, type Scheduler } from '../../runtime/internal.ts';
+import { sendAs, sendInOrder, setGlobalRegistry } from '../../supervisors/start/names.ts';
 import { stateOfHolder } from '../../supervisors/start/start.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { KeyMap } from '../key-map.ts';
@@ -15,6 +16,7 @@ import { pause } from '../waiting.ts';
 import { acquire } from './locks/acquire.ts';
 import type { LockHold } from './locks/hold.ts';
 import { lockLostReason } from './locks/process-lock.ts';
+import { log } from './log-messages.ts';
 import { currentHolder } from './lock-server/client.ts';
 import { LOCK_SERVER } from './lock-server/messages.ts';
 import { lockKey } from './lock-server/queue.ts';
@@ -29,7 +31,7 @@ let installations = 0;
 
 /** Makes the store the registry of `{ global }` names on this thread, until the returned function is called. */
 export function installGlobalNames(): () => void {
-  if (installations++ === 0) setGlobalRegistry({ whereis, register, unregister });
+  if (installations++ === 0) setGlobalRegistry({ whereis, register, unregister, send });
   return () => void (--installations === 0 && setGlobalRegistry(undefined));
 }
 
@@ -38,6 +40,13 @@ async function whereis(name: unknown): Promise<Pid | undefined> {
   if (isStopping(at) && at.whereis(LOCK_SERVER) === undefined) return undefined;
   const pid = (await currentHolder(at, lockKey(OPERATION, 'global', name)))?.pid;
   return pid?.nodeAtom === at.nodeName && !at.isAlive(pid) ? undefined : pid;
+}
+
+function send(name: unknown, cast: unknown, self: Self): void {
+  const at = innerOf(self).scheduler;
+  sendInOrder(self, { global: name }, cast, sendAs(self), (error) =>
+    log(at, { code: 'singleton_cast_lost', key: describeValue({ global: name }), detail: messageOf(error) }),
+  );
 }
 
 async function register(name: unknown, self: Self): Promise<boolean> {

@@ -1,15 +1,23 @@
 /** Leader election. The leader is the holder of a lock, and its entry in the lock's queue carries its value. */
-import { abortWith, currentSelf, onAbort, runningScheduler, withAnyOf } from '../../runtime/internal.ts';
+import {
+  abortWith,
+  interruptible,
+  currentSelf,
+  onAbort,
+  refuseNextTurn,
+  runningScheduler,
+  withAnyOf,
+} from '../../runtime/internal.ts';
 import type { RegisterKey } from '../backends/registers.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
 import { within } from '../waiting.ts';
 import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../calls/options.ts';
-import { coordinationError } from './error-messages.ts';
+import { assertArgument, coordinationError } from './error-messages.ts';
 import { acquire } from './locks/acquire.ts';
 import type { Hold, LockHold } from './locks/hold.ts';
-import { LOCK_RULES, type LockOptions, type WaitForLock } from './locks/options.ts';
-import { clientAt, currentHolder } from './lock-server/client.ts';
+import { assertLockName, LOCK_RULES, type LockOptions, type WaitForLock } from './locks/options.ts';
+import { clientAt, currentHolder, isServiceExpected, noServiceError } from './lock-server/client.ts';
 import { lockKey, type QueueEntry } from './lock-server/queue.ts';
 
 const CURRENT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION };
@@ -26,7 +34,10 @@ export interface Leadership<T = unknown> {
    * and with `invalid_value` if the value cannot be stored.
    */
   proclaim(value: T): Promise<void>;
-  /** Ends the leadership, and resolves when the next candidate may lead. It never rejects. */
+  /**
+   * Ends the leadership, and resolves when the next candidate may lead. It never rejects. A node that shuts down waits
+   * for this call: without a limit if you have destructured `resign` or written `await using`, and otherwise for 30 s.
+   */
   resign(): Promise<void>;
   /** Calls `resign` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -45,6 +56,8 @@ export interface LeaderInfo<T = unknown> {
 const VALUE_BYTES_LIMIT = 16 * 1024;
 /** An observer that falls further behind misses the oldest events. */
 const BUFFERED_MAX = 32;
+/** How long a shutdown lets a process that waits for a message stay the leader. */
+const IDLE_MS = 5000;
 
 /**
  * Waits until this caller is the leader of the election `name`. Observers see `value`, which may have up to 16 KiB.
@@ -60,13 +73,34 @@ const BUFFERED_MAX = 32;
  */
 async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): Promise<Leadership<T>> {
   const operation = 'leader.campaign';
+  const usage = 'const { hold, resign } = await leader.campaign(name, null)';
+  assertLockName(operation, 'name', name, usage);
+  assertArgument(operation, 'value', typeof value !== 'function', `plain data or null, as in ${usage}`);
   assertValidOptions(operation, options, LOCK_RULES);
   const data = encodeLeaderValue(operation, value);
-  const callerSignal = (options.self ?? currentSelf())?.signal;
+  const caller = options.self ?? currentSelf();
+  const callerSignal = caller?.signal;
   const at = runningScheduler() ?? (await refuseNoNode());
   let unlisten = (): void => undefined;
   const isFenced = options.takeover === 'fenced';
-  const acquisition = { operation, kind: 'leader', name, data, isFenced, onLost: () => unlisten() } as const;
+  const process = caller && at.find(caller.pid);
+  // A process exits only when its node has stopped, so the node must not wait for one that is idle.
+  const endWhenIdle = (): void => {
+    const check = (): void =>
+      process?.waiting === true && !process.awaitsReply ? hold.lose('lock_stopped') : endWhenIdle();
+    if (process !== undefined && hold.state !== 'lost' && hold.state !== 'released')
+      at.env.setTimer(IDLE_MS, check, true);
+  };
+  const onStopping = (): void => void at.env.setTimer(0, endWhenIdle, true);
+  const acquisition = {
+    operation,
+    kind: 'leader',
+    name,
+    data,
+    isFenced,
+    onStopping,
+    onLost: () => unlisten(),
+  } as const;
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   const request = (signal: AbortSignal): Promise<LockHold | null> =>
     acquire(at, acquisition, { signal, timeoutMs: Math.max(0, deadlineMs - at.env.now()) });
@@ -140,21 +174,16 @@ function observe<T = unknown>(
   const key = lockKey('leader.observe', 'leader', name);
   const ended = new AbortController();
   const events = observeHolders<T>(key, [options.signal, ended.signal, currentSelf()?.signal]);
-  return {
-    [Symbol.asyncIterator]() {
-      return this;
-    },
-    next: () => events.next(),
-    // A generator would finish its pending `next` before it returns.
-    return: () => (ended.abort(), events.return(undefined)),
-  };
+  return interruptible(events, () => ended.abort()) as AsyncIterableIterator<LeaderInfo<T> | null, undefined>;
 }
 
 async function* observeHolders<T>(
   key: RegisterKey,
   ends: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<LeaderInfo<T> | null, undefined> {
-  const client = clientAt(runningScheduler() ?? (await refuseNoNode()));
+  const at = runningScheduler() ?? (await refuseNoNode());
+  if (!isServiceExpected(at)) await refuseNextTurn(at.env, noServiceError(at));
+  const client = clientAt(at);
   const buffered: (QueueEntry | null)[] = [];
   const over = new AbortController();
   let wake = (): void => undefined;

@@ -18,6 +18,8 @@ export interface CoordinationLogFields {
   lease_expired: { peer: string };
   lock_wait_stuck: { key: string; since: string; callSite: string };
   lock_function_failed: { key: string; detail: string };
+  /** `names` describes the first ten locks. */
+  locks_in_use: { locks: number; names: readonly string[] };
   lock_holder_killed: { process: string };
   once_stuck: { key: string; since: string };
   singleton_stuck: { key: string; process: string; since: string; message: string | null };
@@ -25,7 +27,12 @@ export interface CoordinationLogFields {
   singleton_cast_lost: { key: string; detail: string };
   singleton_class_unregistered: { classId: string };
   actor_stuck: { call: string; limitMs: number };
+  actor_late_change: { actor: string; isKept: boolean };
+  actor_repaired: { actor: string; action: string; by: string };
   actor_timer_failed: { call: string; timer: string; retryMs: number; detail: string };
+  actor_message_failed: { call: string; id: string; retryMs: number; detail: string };
+  actor_message_waits: { call: string; id: string; detail: string };
+  actor_message_parked: { call: string; id: string; attempts: number; isBlocking: boolean; detail: string };
   cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
   cron_run_died: { schedule: string; tick: string; runner: string };
   /** `last` is null if the ticks that were missed precede those that still run. */
@@ -51,6 +58,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   lock_function_failed: warn(
     (f) => `A function that had lost the lock on ${f.key} failed after withLock had rejected: ${f.detail}`,
   ),
+  locks_in_use: warn(
+    (f) =>
+      `This node is shutting down, but locks are still in use (${f.locks}): ${f.names.join(', ')}. It keeps them until their holders end or the OS process exits. End the work when its signal aborts, and call resign() in a leader.`,
+  ),
   lock_holder_killed: error(
     (f) => `The isolated thread of ${f.process} was terminated, because it lost a lock while it was blocked.`,
   ),
@@ -62,7 +73,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `The singleton ${f.key} (${f.process}) has been ${f.message === null ? 'starting' : `handling ${f.message}`} since at least ${f.since}, and all calls wait for it. Add a timeout to what it awaits, or kill the process to restart it.`,
   ),
-  singleton_killed: error((f) => `The singleton ${f.key} did not stop within its shutdown time and was killed.`),
+  singleton_killed: error(
+    (f) =>
+      `The singleton ${f.key} did not stop within its shutdown time and was killed. If one of its callbacks is still running, the replacement starts when that callback has ended.`,
+  ),
   singleton_cast_lost: error((f) => `Casts to the singleton ${f.key} were dropped: ${f.detail}`),
   singleton_class_unregistered: warn(
     (f) =>
@@ -72,12 +86,25 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `${f.call} did not finish within ${f.limitMs} ms, so it was rolled back and the actor was restarted. Add a timeout to what it awaits.`,
   ),
+  actor_late_change: error(
+    (f) =>
+      `The state of ${f.actor} was changed by a callback of a method that had returned. The change ${f.isKept ? 'is now part of the running call' : 'was discarded'}. Await the work in the method, or call the actor again.`,
+  ),
+  actor_repaired: warn((f) => `${f.actor} was repaired by ${f.by}: ${f.action}.`),
   actor_timer_failed: warn(
     (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${f.detail}`,
   ),
+  actor_message_failed: warn(
+    (f) => `${f.call} failed for message ${f.id} and is retried in ${f.retryMs} ms: ${f.detail}`,
+  ),
+  actor_message_waits: warn((f) => `Message ${f.id} for ${f.call} waits for a deploy: ${f.detail}`),
+  actor_message_parked: error(
+    (f) =>
+      `Message ${f.id} for ${f.call} was parked after ${f.attempts} attempts${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${f.detail}`,
+  ),
   cron_job_stuck: warn(
     (f) =>
-      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can delay later ticks. Unless that node was lost, set the option timeoutMs and do not block the event loop.`,
+      `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can delay later ticks. Unless that node was lost, set the option timeoutMs and end the job when its signal aborts.`,
   ),
   cron_run_died: error(
     (f) => `The job of tick ${f.tick} did not finish, because ${f.runner} stopped, crashed or lost its lease.`,
@@ -99,7 +126,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   cron_clock_behind: error(
     (f) =>
-      `Schedule ${f.schedule} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks and call cron.remove.`,
+      `Schedule ${f.schedule} has already decided its ticks until ${f.until}, so a clock is or was wrong. To continue now, correct the clocks, call cron.remove and restart an instance.`,
   ),
   cron_record_reset: error((f) => `The stored state of schedule ${f.schedule} was malformed and has been reset.`),
   cron_record_unusable: error(
@@ -115,5 +142,7 @@ export function log(at: Scheduler, event: EventOf<CoordinationLogFields>): void 
   const limit = threadLimits.get(event.code) ?? new LogLimit(() => at.env.now());
   limits.set(at, threadLimits.set(event.code, limit));
   const line = logLine(COORDINATION_LOG, at.nodeName.name, event);
-  if (limit.admits(line[1])) logChannel.publish({ creation: placeholderPid(at).creation, line });
+  // Every action of an operator is recorded.
+  if (event.code === 'actor_repaired' || limit.admits(line[1]))
+    logChannel.publish({ creation: placeholderPid(at).creation, line });
 }

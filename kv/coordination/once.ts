@@ -8,7 +8,7 @@ import {
   runningScheduler,
   type Scheduler,
 } from '../../runtime/internal.ts';
-import { KEEP, registerKey, type RegisterKey, type Versioned } from '../backends/registers.ts';
+import { bytesOf, KEEP, registerKey, termIn, type RegisterKey, type RegisterState } from '../backends/registers.ts';
 import { aborted } from '../errors.ts';
 import { encodeValue } from '../key.ts';
 import { KeyTurn } from '../calls/key-queue.ts';
@@ -16,11 +16,11 @@ import { refuseNoNode } from '../calls/scheduler.ts';
 import { assertValidOptions } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
-import { WAIT_RULES, type WaitForLock } from './locks/options.ts';
+import { assertLockName, WAIT_RULES, type WaitForLock } from './locks/options.ts';
 import { runWithLocks } from './locks/with-lock.ts';
 import { log } from './log-messages.ts';
 import { retryUntilAvailable } from './retry.ts';
-import { registersAt } from './remote-registers.ts';
+import { registersAt } from './registers.ts';
 
 /** The lock's signal aborted before the function was called, so the caller requests the lock again. */
 const NOT_STARTED = new Error('not started');
@@ -48,9 +48,10 @@ export async function once<T>(
   fn: (hold: Hold) => T | PromiseLike<T>,
   options: WaitForLock = {},
 ): Promise<T> {
+  assertLockName('once', 'name', name, 'once(name, fn)');
   const key = registerKey('once', '$once', 'result', name);
   const lockName = copyTerm(name);
-  assertArgument('once', 'fn', typeof fn === 'function', 'a function');
+  assertArgument('once', 'fn', typeof fn === 'function', 'a function, as in once(name, fn, options)');
   assertValidOptions('once', options, WAIT_RULES);
   const at = runningScheduler() ?? (await refuseNoNode());
   const self = currentSelf();
@@ -67,7 +68,7 @@ export async function once<T>(
   const runIfAbsent = async (holds: readonly Hold[] | null): Promise<T> => {
     const [hold] = holds as readonly [Hold];
     const stored = await readResult(at, key, finished.signal);
-    if (stored !== null) return unbox(stored);
+    if (stored.bytes !== null) return unbox(stored);
     if (hold.signal.aborted) throw NOT_STARTED;
     hasStarted = true;
     result = {
@@ -78,7 +79,7 @@ export async function once<T>(
   try {
     for (;;) {
       const stored = await readResult(at, key, waiting.signal);
-      if (stored !== null) return unbox(stored);
+      if (stored.bytes !== null) return unbox(stored);
       if (!turn.take() && !(await turn.wait(Infinity, waiting.signal, 0))) continue;
       try {
         if (caller?.isInterrupted === true) throw aborted('not-applied');
@@ -116,12 +117,12 @@ async function runReported<T>(at: Scheduler, name: unknown, fn: () => T | Promis
   }
 }
 
-/** Returns the stored result. The result is stored as `{ value }`, because a register cannot contain null. */
-function unbox<T>(stored: Versioned): T {
-  return (stored.value as { readonly value: T }).value;
+/** Returns the stored result. The result is stored as `{ value }`. */
+function unbox<T>(stored: RegisterState): T {
+  return (termIn(stored) as { readonly value: T }).value;
 }
 
-function readResult(at: Scheduler, key: RegisterKey, signal: AbortSignal): Promise<Versioned | null> {
+function readResult(at: Scheduler, key: RegisterKey, signal: AbortSignal): Promise<RegisterState> {
   return retryUntilAvailable(at, signal, () => registersAt(at).read(key));
 }
 
@@ -137,10 +138,10 @@ async function storeResult<T>(
   signal: AbortSignal,
 ): Promise<T> {
   const encoded = encodeValue({ value: result ?? null });
-  const box = { value: encoded.ok ? copyTerm(result ?? null) : null };
+  const box = encoded.ok ? encoded.value : bytesOf({ value: null });
   const { current } = await retryUntilAvailable(at, signal, () =>
-    registersAt(at).change(key, (stored) => (stored === null ? box : KEEP)),
+    registersAt(at).change(key, (stored) => (stored.bytes === null ? box : KEEP)),
   );
-  if (encoded.ok) return unbox(current as Versioned);
+  if (encoded.ok) return unbox(current);
   throw coordinationError('once_result_unstorable', 'applied', { name: describeValue(name), detail: encoded.message });
 }

@@ -19,6 +19,7 @@ import {
   type Shape,
 } from '../servers/shape.ts';
 import { isId, isNames, SHARED_REQUESTS } from './messages.ts';
+import { isSnapshotQuery, type SnapshotAnswer, type SnapshotQuery } from './snapshot-server.ts';
 import type { ClusterRequest, RequestAnswer } from './state.ts';
 import type { ClusterStatus } from './status.ts';
 import { isTransferQuery, type Expectation, type TransferAnswer, type TransferQuery } from './transfer-server.ts';
@@ -40,7 +41,8 @@ export type ClusterCall =
   | Call<
       { readonly kind: 'transfer'; readonly expected: Expectation; readonly query: TransferQuery },
       TransferAnswer | null
-    >;
+    >
+  | Call<{ readonly kind: 'snapshot'; readonly query: SnapshotQuery }, SnapshotAnswer>;
 
 export const isClusterCall: Shape = union({
   status: {},
@@ -60,6 +62,7 @@ export const isClusterCall: Shape = union({
     ),
   },
   transfer: { expected: object({ id: isId, epoch: isCount, syncedEpoch: isCount }), query: isTransferQuery },
+  snapshot: { query: isSnapshotQuery },
 });
 
 /** A bucket runs on this node for as long as its supervisor lives. */

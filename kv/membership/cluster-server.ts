@@ -24,15 +24,18 @@ import {
   type InitResult,
   type RequestOf,
 } from '../../supervisors/index.ts';
+import { replyTo } from '../../supervisors/server/call.ts';
 import type { StateError } from '../errors.ts';
 import type { NodeName } from '../paxos/messages.ts';
 import { CLUSTER, reportStartStep, logStoreError } from '../servers/casts.ts';
 import { randomId } from '../random-id.ts';
 import type { Shape } from '../servers/shape.ts';
 import { StoreServer } from '../servers/store-server.ts';
+import { placeOf } from '../storage/data-directory.ts';
 import { defaultDataDir } from '../storage/default-directory.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
 import { Replica, type ReplicaOptions } from '../storage/replica.ts';
+import { isRestoring } from '../storage/restore-marker.ts';
 import type { Storage } from '../storage/storage.ts';
 import { isClusterCall, isClusterCast, type BucketUp, type ClusterCall, type ClusterCast } from './calls.ts';
 import { createState, step, tickAfterMs } from './core.ts';
@@ -40,8 +43,10 @@ import { refusal } from './error-messages.ts';
 import { CLUSTER_LOG, type ClusterLogEvent } from './log-messages.ts';
 import { peerTerm, readPeerTerm } from './messages.ts';
 import type { CheckedClusterOptions } from './options.ts';
+import { keepToOwnCopy } from './own-copy.ts';
 import { dialedNames } from './peers.ts';
 import { canSave, type Context, type Effect, type Input, type State } from './state.ts';
+import { SnapshotServer, type SnapshotAnswer } from './snapshot-server.ts';
 import { standBy } from './standby.ts';
 import { StatusLog } from './status-log.ts';
 import { statusOf } from './status.ts';
@@ -83,6 +88,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   #state!: State;
   #subscribers!: Subscribers;
   #transferServer!: TransferServer;
+  #snapshotServer!: SnapshotServer;
   #statusLog!: StatusLog;
   #logLimit!: LogLimit;
   /** The results of background work, which wait to be passed to the state machine. */
@@ -100,6 +106,8 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   /** Increases whenever the tables, their configuration or their synced epoch have changed. */
   #revision = 0;
   #adopted: readonly unknown[] = [];
+  /** In local mode, the place of the data directory, until the node knows its cluster and has declared both. */
+  #undeclaredPlace: string | null = null;
 
   protected override async begin({ options, storage, leaseMs, buckets }: ClusterArgs): Promise<InitResult<null>> {
     const { self } = this;
@@ -110,13 +118,15 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     onProgress();
     if (!self.signal.aborted) onAbort(self.signal, () => this.#transfer?.cancel());
     const { isLocal } = options;
-    const open = (): Promise<Replica> => this.#open({ dataDir, storage, isLocal });
+    const open = (): Promise<Replica> => this.#open({ dataDir, storage, isLocal, onSynced: this.#onSynced });
     const own = await open().catch((error: unknown) =>
       isLocal && hasCode(error, 'state_in_use') ? null : Promise.reject(error as Error),
     );
     const replica = (this.#replica = own ?? (await this.#open({ dataDir: null, storage: 'memory' })));
+    if (isLocal && dataDir !== null) this.#undeclaredPlace = await placeOf(dataDir);
     this.#subscribers = new Subscribers(self);
     this.#transferServer = new TransferServer(self, replica);
+    this.#snapshotServer = new SnapshotServer(self);
     this.#logLimit = new LogLimit(() => env.now());
     const failure = await replica.openTables(this.#onDiskError, onProgress).then(
       () => null,
@@ -127,6 +137,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     this.#statusLog = new StatusLog(env.now());
     const settings = { ...options, leaseMs, buckets, mayBootstrap: options.mayBootstrap && own !== null };
     this.#state = createState(settings, replica.saved, env.systemTime(), this.#context());
+    this.#state.marks = replica.marks;
     if (failure !== null) await this.#step(this.#trouble(failure));
     await this.#tick();
     if (own === null && dataDir !== null) {
@@ -166,6 +177,11 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
   ): Promise<CallResult<null, ClusterCall['reply']>> {
     if (call.kind === 'transfer')
       return Next.reply(this.#transferServer.answer(from[0], call.expected, call.query), null);
+    if (call.kind === 'snapshot') {
+      const reply = (answer: SnapshotAnswer): unknown => this.self.signal.aborted || replyTo(this.self, from, answer);
+      this.#snapshotServer.answer(this.#replica, call.query, reply);
+      return Next.noreply(null);
+    }
     if (call.kind === 'request') {
       if (this.#requesters.size >= REQUESTS_MAX && from[0].node !== this.self.node)
         return Next.reply(refusal('too_many_requests', { limit: REQUESTS_MAX }), null);
@@ -174,7 +190,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       await this.#step({ kind: 'request', id, request: call.request, timeoutMs: call.timeoutMs });
       return Next.noreply(null);
     }
-    const status = statusOf(this.#state);
+    const status = statusOf(this.#state, isRestoring(this.#replica.storage));
     if (call.kind === 'watchCluster') this.#subscribers.add(call.pid, null, status);
     return Next.reply(status, null);
   }
@@ -249,6 +265,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     if (!isPid(pid)) return;
     this.#subscribers.onDown(pid);
     this.#transferServer.onDown(pid);
+    this.#snapshotServer.onDown(pid);
     await this.#withdraw(({ monitor }) => monitor.equals(ref));
     for (const [bucket, supervisor] of this.#supervisors) {
       if (supervisor.equals(pid) && this.#supervisors.delete(bucket)) await this.#step({ kind: 'bucketDown', bucket });
@@ -281,6 +298,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       const context = this.#context();
       if (input.kind === 'trouble') this.#replica.closeTables();
       step(state, input, context);
+      if (state.hard.id !== hard.id && input.kind !== 'tookOver') this.#replica.closeTables();
       input = state.hard === hard ? null : { kind: 'tick' };
       try {
         if (canSave(state) && state.hard !== this.#replica.saved) await this.#replica.save(state.hard);
@@ -288,9 +306,15 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
         input = this.#trouble(error as StateError);
         context.effects.splice(0, Infinity, ...context.effects.filter(({ kind }) => kind === 'answer'));
       }
+      // The tables contain pids, so no process may read them before this.
+      if (this.#undeclaredPlace !== null && state.hard.config !== null) {
+        await keepToOwnCopy(this.self, state.hard.config.cluster, this.#undeclaredPlace);
+        this.#undeclaredPlace = null;
+      }
       if (input?.kind !== 'trouble') this.#adopt();
       for (const effect of context.effects) this.#perform(effect);
     }
+    this.#replica.keepMarks(state.marks);
     this.#publish();
     this.#armTick();
   }
@@ -302,6 +326,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
       nowMs: env.now(),
       systemMs: env.systemTime(),
       saved: this.#replica.saved,
+      report: this.#replica.report,
       tables: tables.map(({ info }) => info.bucket),
       effects: [],
       random: () => env.random(),
@@ -364,6 +389,10 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
     }
   }
 
+  readonly #onSynced = (): void => {
+    if (this.#replica.report !== null) this.#post({ kind: 'synced' });
+  };
+
   readonly #onDiskError = (error: StateError): void => this.#post(this.#trouble(error));
 
   #trouble({ code, message }: StateError): Input {
@@ -379,7 +408,7 @@ export class ClusterServer extends StoreServer<null, ClusterCall, ClusterCast, C
 
   #publish(): void {
     const state = this.#state;
-    const status = statusOf(state);
+    const status = statusOf(state, isRestoring(this.#replica.storage));
     this.#subscribers.update(status, viewsOf(state, status, this.#revision));
     if (!state.isStopping) for (const event of this.#statusLog.linesFor(status, this.#env.now())) this.#log(event);
   }

@@ -10,7 +10,7 @@ import { isGuest, namesOf, type Roster } from './roster.ts';
 import { rosterOf, type State } from './state.ts';
 
 const REASON_GROUPS: readonly (readonly [hint: string, reasons: readonly string[]])[] = [
-  ['protocol', ['other_version', 'missing_flags', 'bad_handshake', 'bad_frame']],
+  ['protocol', ['missing_flags', 'bad_handshake', 'bad_frame']],
   ['blocked', LOCALLY_BLOCKED],
   ['timeout', ['setup_timeout', 'unreachable']],
 ];
@@ -37,7 +37,9 @@ function planCondition(state: State, plan: Proposal | Blocked): Condition {
   const copiedKeys = Math.max(0, ...state.nodes.map((node) => (nodes.includes(node.name) ? node.copiedKeys : 0)));
   if (isProposal(plan)) return { code: 'step_pending', nodes, step: plan.step.kind, copiedKeys };
   const code = plan.blocked;
-  if (settings.isLocal && (code === 'no_quorum' || code === 'cluster_not_found')) return { code: 'voter_unavailable' };
+  const failed = namesOf(state.nodes.filter(({ name, trouble }) => trouble?.kind === 'failed' && nodes.includes(name)));
+  const lacksVoter = (code === 'no_quorum' && failed.length === 0) || code === 'cluster_not_found';
+  if (settings.isLocal && lacksVoter) return { code: 'voter_unavailable' };
   switch (code) {
     case 'bootstrap_waiting': {
       const needed = Math.max(quorumSize(settings.clusterSize), bootstrapQuorum(state.nodes[0], settings.looksUp));
@@ -46,7 +48,8 @@ function planCondition(state: State, plan: Proposal | Blocked): Condition {
     case 'no_quorum': {
       const roster = rosterOf(state) as Roster;
       const joining = namesOf(roster.nodes.filter((node) => roster.standingOf(node) === null && !isGuest(node)));
-      return { code, nodes, available: roster.electorate.length, needed: roster.quorum, joining };
+      const counts = { available: roster.electorate.length, needed: roster.quorum };
+      return { code, nodes, ...counts, joining, ...(failed.length > 0 ? { failed } : {}) };
     }
     case 'state_lost':
       return { code, nodes, storage: hard.config?.storage ?? hard.storage };

@@ -12,6 +12,8 @@ export type Step =
   | { readonly kind: 'replace'; readonly id: MemberId; readonly member: Member }
   /** Adds or removes one vacant vote. */
   | { readonly kind: 'resize'; readonly by: 1 | -1 }
+  /** Sets the goal. A goal that is not above the size is removed. */
+  | { readonly kind: 'aim'; readonly goal: number }
   /** Deletes the keys of a bucket on all members. */
   | { readonly kind: 'destroy'; readonly bucket: string }
   /** Continues with empty tables after every member of a memory cluster has restarted. */
@@ -34,7 +36,8 @@ export function firstConfig(
 
 export function nextConfig(prev: ClusterConfig, step: Step): ClusterConfig {
   const epoch = prev.epoch + 1;
-  const next = { ...prev, epoch, prev: withoutHistory(prev), ...changesOf(prev, step, epoch) };
+  const { goal = 0, ...rest } = { ...prev, epoch, prev: withoutHistory(prev), ...changesOf(prev, step, epoch) };
+  const next = goal > rest.size ? { ...rest, goal } : rest;
   // If fewer sources suffice from now on, the values that older epochs chose need more copies (7.6).
   return transferQuorum(next) < transferQuorum(prev) ? { ...next, syncEpoch: epoch } : next;
 }
@@ -49,6 +52,8 @@ function changesOf({ size, members, destroyed }: ClusterConfig, step: Step, epoc
       return { members: members.map((member) => (member.id === step.id ? step.member : member)) };
     case 'resize':
       return { size: size + step.by };
+    case 'aim':
+      return { goal: step.goal };
     case 'destroy':
       return {
         destroyed: [...destroyed.filter(({ bucket }) => bucket !== step.bucket), { bucket: step.bucket, epoch }],
@@ -62,7 +67,11 @@ function changesOf({ size, members, destroyed }: ClusterConfig, step: Step, epoc
  * The result of `force-reset`, which one node adopts without a vote. `random` is in [0, 1). It orders two resets that
  * were made independently: the higher epoch wins.
  */
-export function forcedConfig(prev: ClusterConfig, members: readonly Member[], random: number): ClusterConfig {
+export function forcedConfig(
+  { goal: _, ...prev }: ClusterConfig,
+  members: readonly Member[],
+  random: number,
+): ClusterConfig {
   const epoch = (Math.floor(prev.epoch / FORCED_EPOCHS) + 1) * FORCED_EPOCHS + Math.floor((random * FORCED_EPOCHS) / 2);
   const size = Math.min(prev.size, 2 * members.length - 1);
   return { ...prev, epoch, size, members, syncEpoch: epoch, resetEpoch: epoch, prev: withoutHistory(prev) };

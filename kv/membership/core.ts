@@ -12,6 +12,7 @@ import { destroyedEpoch, withoutTables, type HardState } from '../storage/hard-s
 import { driveTransfer, onTransferEvent } from './catch-up.ts';
 import { addBucket, admitBuckets, expiredBucket } from './ephemeral.ts';
 import type { NodeStatus, PeerMessage, Trouble } from './messages.ts';
+import { isSelfOutdated, onSynced, ownReport, startOver } from './outdated.ts';
 import { acceptedPeers, announce, dropFormerVoter, onDown, onStatus } from './peers.ts';
 import { planNext } from './planner.ts';
 import { closeRequest, currentRequest, openRequest, settleRequests } from './requests.ts';
@@ -39,6 +40,7 @@ export function createState(settings: Settings, hard: HardState, startedAt: numb
     settings,
     startedAt,
     hard,
+    marks: [],
     trouble: null,
     isOpening: false,
     hasPartialCopy: false,
@@ -68,6 +70,9 @@ export function createState(settings: Settings, hard: HardState, startedAt: numb
 export function step(state: State, input: Input, context: Context): void {
   const { hard } = state;
   apply(state, input, context);
+  const isOutdated = isSelfOutdated(state, context);
+  // A copy beside its running original is outdated too, but it must not join the original's cluster (8.6).
+  if (isOutdated && !awaitsAnswers(state)) startOver(state, context);
   // Nothing is planned or reported on the basis of a hard state that is not durable yet.
   if (state.hard !== hard) return;
   survey(state, context);
@@ -78,7 +83,7 @@ export function step(state: State, input: Input, context: Context): void {
   announce(state, context);
   reopenIfDue(state, context);
   driveTransfer(state, context);
-  if (canSave(state) && state.hard === hard) driveVote(state, context);
+  if (canSave(state) && state.hard === hard && !isOutdated) driveVote(state, context);
 }
 
 function apply(state: State, input: Input, context: Context): void {
@@ -104,6 +109,8 @@ function apply(state: State, input: Input, context: Context): void {
       return closeRequest(state, input.id);
     case 'opened':
       return onOpened(state, context);
+    case 'synced':
+      return onSynced(state);
     case 'tookOver':
       return onTookOver(state, context);
     case 'trouble':
@@ -185,7 +192,7 @@ function bucketToDestroy(state: State, request: ClusterRequest | null): string |
   return destroyedEpoch(config, request.bucket) > sinceEpoch ? null : request.bucket;
 }
 
-function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus {
+function ownStatus(state: Omit<State, 'nodes'>, context: Context): NodeStatus {
   const { settings, startedAt, trouble, isStopping, question } = state;
   const { name, id, storage, config, syncedEpoch, lostEpoch } = state.hard;
   const request = currentRequest(state);
@@ -202,6 +209,7 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
     epoch: config?.epoch ?? 0,
     syncedEpoch,
     lostEpoch,
+    log: ownReport(state, context),
     trouble,
     isStopping,
     seesQuorum: false,
@@ -210,7 +218,7 @@ function ownStatus(state: Omit<State, 'nodes'>, { tables }: Context): NodeStatus
     request: request?.kind === 'resize' || request?.kind === 'replaceMember' ? request : null,
     copiedKeys: state.transfer?.copiedKeys ?? 0,
     buckets: [...state.buckets].flatMap(([bucket, { isServing }]) => (isServing ? bucket : [])),
-    tables,
+    tables: context.tables,
     question,
   };
 }

@@ -15,11 +15,14 @@ export const MEMBERSHIP_ERRORS = {
     'timeout',
     'The request did not finish within <timeoutMs> ms. Completed steps remain in effect. <why>',
   ],
-  no_voters: ['badarg', 'This cluster keeps its data in <backend>, so it has no voters to change.'],
+  no_voters: [
+    'badarg',
+    'This cluster keeps its data in <backend>, so it has no voters to change. Start and stop instances as you need them.',
+  ],
   too_many_requests: ['overloaded', 'This node has <limit> open requests to the cluster. Try again later.'],
-  grow_needs_node: [
+  local_cannot_grow: [
     'resize_refused',
-    'A cluster of one cannot grow by a vacant vote, because it would lose its quorum. Start the second node first, with this node in its join option, then resize.',
+    'Local mode has one voter. To use several machines, move the data to another mode with quorate backup and quorate restore.',
   ],
   shrink_needs_both: [
     'resize_refused',

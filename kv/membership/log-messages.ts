@@ -18,8 +18,8 @@ export type BackendKind = 'postgres' | 'redis';
 export interface ConditionFields {
   bootstrap_waiting: Nodes & { needed: number };
   cluster_not_found: Nodes;
-  /** `joining` are connected nodes that have no vote yet. */
-  no_quorum: Nodes & { available: number; needed: number; joining: readonly string[] };
+  /** `joining` are connected nodes that have no vote yet. `failed` are the members in `nodes` whose disk has failed. */
+  no_quorum: Nodes & { available: number; needed: number; joining: readonly string[]; failed?: readonly string[] };
   voter_unavailable: object;
   state_unavailable: Nodes;
   state_lost: Nodes & { storage: StorageKind };
@@ -35,6 +35,7 @@ export interface ConditionFields {
   disk_failed: { peer: string; detail: string };
   data_damaged: { peer: string; detail: string };
   directory_copied: { peer: string; original: string };
+  directory_outdated: { peer: string };
   cluster_mismatch: { peer: string };
   bootstrap_mismatch: { peer: string; initialMembers: readonly string[]; clusterSize: number; storage: StorageKind };
   duplicate_member_id: { peer: string };
@@ -42,6 +43,7 @@ export interface ConditionFields {
   discovery_empty: { detail: string };
   cluster_size_differs: { configuredSize: number; clusterSize: number };
   storage_differs: Nodes;
+  restore_incomplete: object;
   backend_unavailable: { backend: BackendKind; detail: string };
 }
 
@@ -78,6 +80,8 @@ export type ClusterLogFields = ConditionFields & MembershipEventFields & Record<
 
 export type ClusterLogEvent = EventOf<ClusterLogFields>;
 
+const UPGRADE = 'stop all instances, then start the new ones';
+
 /** What a failed dial means. Other reasons only say that the node is not running. */
 export const DIAL_HINTS: Readonly<Record<string, string>> = {
   bad_cookie: 'It has another cookie. Start all nodes with the same one.',
@@ -85,7 +89,8 @@ export const DIAL_HINTS: Readonly<Record<string, string>> = {
   reserved_name: 'It is not a quorate node. Stop it, or give it another name.',
   name_twice: 'Two nodes have this name. Stop one of them.',
   bad_name: 'The node at that address has another name. Spell hosts the same way on all nodes.',
-  refused_by_peer: 'It refuses this node. See its log.',
+  refused_by_peer: `It refuses this node. See its log. If it runs another version of quorate, ${UPGRADE}.`,
+  other_version: `It runs an incompatible version of quorate. To upgrade, ${UPGRADE}.`,
   closed: 'It closes the connection. Check that both nodes use TLS, or neither.',
   tls: 'The TLS handshake fails. See the log for the cause.',
   protocol: 'It does not speak a compatible protocol. See the log for the cause.',
@@ -107,25 +112,25 @@ const STEPS: Readonly<Record<Proposal['step']['kind'], string>> = {
   replace: 'is taking over a vote',
   remove: 'is removing a member',
   resize: 'is changing the cluster size',
+  aim: 'is recording the size to grow to',
   destroy: 'is deleting the keys of a bucket',
   restart: 'is about to restart the cluster without keys, because all members have restarted',
 };
 
-function noQuorumText({ nodes, available, needed, joining }: ConditionFields['no_quorum']): string {
+function noQuorumText({ nodes, available, needed, joining, failed = [] }: ConditionFields['no_quorum']): string {
   const waiting =
     joining.length === 0
       ? ''
       : ` ${listNames(joining)} ${joining.length === 1 ? 'has' : 'have'} not joined yet, and joining needs a quorum.`;
   // A node that runs with a new data directory has the name of a missing member.
   const stopped = nodes.filter((name) => !joining.includes(name));
+  const summary = `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting}`;
+  if (failed.length > 0) return `${summary} Repair or free the disk of ${listNames(failed)}.`;
   const remedy =
     stopped.length > 0
       ? `Start ${listNames(stopped)}, or check the network.`
       : `Restore the former data directory of ${listNames(nodes)}.`;
-  return (
-    `No quorum: ${available} of the members can vote, and a quorum is ${needed}.${waiting} ${remedy} ` +
-    `Only if their data is permanently lost, run ${FORCE}.`
-  );
+  return `${summary} ${remedy} Only if their data is permanently lost, run ${FORCE}.`;
 }
 
 export const CONDITIONS: LogTable<ConditionFields> = {
@@ -152,6 +157,10 @@ export const CONDITIONS: LogTable<ConditionFields> = {
       `${f.storage === 'memory' ? ', or restart all members to start empty' : ''}.`,
   ),
   catching_up: info((f) => `State transfer to ${listNames(f.nodes)} is in progress${progress(f)}.`),
+  restore_incomplete: warn(
+    () =>
+      'The store has only a part of a backup. If quorate restore is no longer running, run it again with the same file.',
+  ),
   new_node_needed: info(() => 'The cluster cannot grow further without another voter. Start a new node.'),
   stop_needed: info((f) => `The cluster shrinks when one of its members stops: ${f.nodes.join(', ')}.`),
   members_needed: info((f) => `The next configuration would have no quorum. Start ${listNames(f.nodes)}.`),
@@ -169,6 +178,10 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   directory_copied: error(
     (f) =>
       `The data directory of ${f.peer} is a copy of that of ${f.original}, so it does not vote. Stop it, and pass its directory to quorate reset --data-dir.`,
+  ),
+  directory_outdated: error(
+    (f) =>
+      `${f.peer} has started from an older copy of its data directory, so it does not vote with that data. It copies the data again if enough other members have it.`,
   ),
   cluster_mismatch: error(
     (f) =>

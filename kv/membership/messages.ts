@@ -5,13 +5,25 @@ import { isName } from '../key.ts';
 import type { Ballot, Config, Member, NodeName } from '../paxos/messages.ts';
 import { quorumSize, VOTERS_MAX } from '../paxos/quorum.ts';
 import type { Progress } from '../paxos/transfer.ts';
-import { exactly, isCount, isBoolean, isString, listOf, object, orNull, union, type Shape } from '../servers/shape.ts';
+import {
+  exactly,
+  isCount,
+  isBoolean,
+  isString,
+  listOf,
+  object,
+  optional,
+  orNull,
+  union,
+  type Shape,
+} from '../servers/shape.ts';
 import { malformed } from '../storage/fields.ts';
 import type { ClusterConfig, StorageKind, Vote } from '../storage/hard-state.ts';
+import type { LogMark, LogReport } from '../storage/log-marks.ts';
 import { FIRST_ROUND_MAX } from './config.ts';
 
 /** The version of all messages of the store. Nodes with different versions refuse each other. */
-export const PROTOCOL_VERSION = 8;
+export const PROTOCOL_VERSION = 9;
 
 /** Why a node cannot use its tables. With `damaged` it can still vote on configurations, and start over. */
 export interface Trouble {
@@ -38,6 +50,8 @@ export interface NodeStatus extends Member, Progress {
   readonly cluster: string | null;
   readonly epoch: number;
   readonly lostEpoch: number;
+  /** A change of this field alone is sent only to the members, and only at intervals. */
+  readonly log: LogReport | null;
   readonly trouble: Trouble | null;
   readonly isStopping: boolean;
   /** Whether the node is connected to a quorum of the members. */
@@ -65,6 +79,8 @@ export interface StatusMessage {
   readonly config: ClusterConfig | null;
   /** The sender's other peers, so that a new node needs to know only one node. */
   readonly knows: readonly NodeName[];
+  /** How far the sender knows the logs of the members to have reached. */
+  readonly marks: readonly LogMark[];
 }
 
 /** A Prepare, or with a value an Accept, for the configuration that follows `epoch`. */
@@ -123,6 +139,7 @@ const hasClusterFields = exactly({
   prev: orNull(exactly({ ...CONFIG_FIELDS, prev: oneOf(null) })),
   storage: isStorage,
   destroyed: listOf(exactly({ bucket: isString, epoch: isCount })),
+  goal: optional(isCount),
 });
 const isClusterConfig: Shape = (value) => isConfig(value) && hasClusterFields(value);
 
@@ -130,6 +147,9 @@ export const SHARED_REQUESTS: Readonly<Record<SharedRequest['kind'], Readonly<Re
   resize: { clusterSize: isSize },
   replaceMember: { leaving: isName, joining: isName },
 };
+
+const MARK_FIELDS = { id: isId, run: isId, generation: isCount, changes: isCount };
+const isMarks = listOf(object(MARK_FIELDS), 2 * VOTERS_MAX);
 
 const isNodeStatus = object({
   name: isName,
@@ -143,6 +163,7 @@ const isNodeStatus = object({
   cluster: orNull(isId),
   epoch: isCount,
   lostEpoch: isCount,
+  log: orNull(object({ ...MARK_FIELDS, found: isCount })),
   trouble: orNull(object({ kind: oneOf('failed', 'damaged', 'copied'), detail: isString })),
   isStopping: isBoolean,
   seesQuorum: isBoolean,
@@ -156,7 +177,7 @@ const isNodeStatus = object({
 });
 
 const isPeerMessage = union({
-  status: { status: isNodeStatus, answers: isCount, config: orNull(isClusterConfig), knows: isNames },
+  status: { status: isNodeStatus, answers: isCount, config: orNull(isClusterConfig), knows: isNames, marks: isMarks },
   vote: { epoch: isCount, ballot: isBallot, value: orNull(isClusterConfig) },
   voted: {
     epoch: isCount,

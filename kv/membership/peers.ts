@@ -1,6 +1,7 @@
 /** Finds the other nodes, decides which of them belong to this cluster, and keeps them informed (PROTOCOL.md, 8.4). */
 import type { Member, NodeName } from '../paxos/messages.ts';
 import type { NodeStatus, StatusMessage } from './messages.ts';
+import { isOutdated, noteMarks } from './outdated.ts';
 import { haveSameInitialMembers, namesOf } from './roster.ts';
 import { learn, type Context, type Peer, type State } from './state.ts';
 
@@ -9,7 +10,7 @@ const DIAL_MS_MAX = 2000;
 /** A node that is neither a member nor configured is dropped after this many dials. It dials when it returns. */
 const STRANGER_DIALS = 5;
 
-export type Refusal = 'cluster_mismatch' | 'bootstrap_mismatch' | 'duplicate_member_id';
+export type Refusal = 'cluster_mismatch' | 'bootstrap_mismatch' | 'duplicate_member_id' | 'directory_outdated';
 
 export function peerNamed(state: State, name: NodeName): Peer {
   const peer = state.peers.get(name) ?? { name, status: null, answers: 0, summaryAndAnswer: '', dials: 0, dialAtMs: 0 };
@@ -37,6 +38,7 @@ export function onStatus(state: State, message: StatusMessage, context: Context)
   Object.assign(peer, { status, answers, dials: 0, dialAtMs: 0 });
   if (answers === 0) peer.summaryAndAnswer = '';
   if (config !== null) learn(state, config, context);
+  noteMarks(state, message);
   if (status.id === state.hard.id && !isOriginal(state, identityOf(state), status))
     abandonIdentity(state, status, context);
   if (refusalOf(state, status) === null) for (const name of knows) peerNamed(state, name);
@@ -84,7 +86,7 @@ export function refusalOf(state: State, peer: NodeStatus): Refusal | null {
     if (other !== null && other !== peer && other.id === peer.id && isOriginal(state, other, peer))
       return 'duplicate_member_id';
   }
-  return null;
+  return isOutdated(state, peer) ? 'directory_outdated' : null;
 }
 
 /** Initial members with different lists could bootstrap two clusters. Other nodes need to know only one of them. */
@@ -115,7 +117,7 @@ export function areAllInformed({ nodes: [, ...others], peers, question }: State)
 /** Sends this node's status to the peers that have an older one, and to absent peers that are due to be dialed. */
 export function announce(state: State, { nowMs, effects }: Context): void {
   const [status, ...others] = state.nodes;
-  const summary = JSON.stringify(status);
+  const summary = JSON.stringify({ ...status, log: status.log?.run });
   const lasting = dialedNames(state);
   for (const name of lasting) peerNamed(state, name);
   for (const peer of state.peers.values()) {
@@ -134,7 +136,7 @@ export function announce(state: State, { nowMs, effects }: Context): void {
     effects.push({
       kind: 'send',
       to: peer.name,
-      message: { kind: 'status', status, answers, config, knows: namesOf(others) },
+      message: { kind: 'status', status, answers, config, knows: namesOf(others), marks: state.marks },
     });
   }
 }

@@ -88,12 +88,13 @@ export function planNext(facts: Facts): Plan {
   const recovery = planRecovery(roster, facts);
   if (recovery !== null) return recovery;
   // A request that is blocked must not keep the cluster from repairing itself.
-  const requested = ifViable(roster, planRequest(roster));
+  const requested = ifViable(roster, planRequest(roster, facts));
   const plans = [
     planRepair(roster, facts),
     facts.destroy === null ? null : propose({ kind: 'destroy', bucket: facts.destroy }, facts.nodes[0]),
     requested,
     ifViable(roster, planVacancy(roster)),
+    ifViable(roster, roster.config.goal === undefined ? null : planGrowth(roster, roster.electorate[0] as NodeStatus)),
     ifViable(roster, planSuccession(roster)),
   ];
   return plans.find(isProposal) ?? requested;
@@ -175,13 +176,16 @@ function planRepair(roster: Roster, { discoveryMs, isLocal }: Facts): Plan {
 }
 
 /** Plans an operator's request. If several nodes have one, the node with the lowest name goes first. */
-function planRequest(roster: Roster): Plan {
+function planRequest(roster: Roster, { isLocal }: Facts): Plan {
   const asked = roster.nodes.toSorted(byName).find(({ request }) => request !== null);
   if (asked?.request == null) return null;
   const { request } = asked;
   if (request.kind === 'replaceMember') return planReplacement(roster, request.leaving, request.joining);
-  if (request.clusterSize > roster.config.size) return planGrowth(roster, asked);
-  return request.clusterSize < roster.config.size ? planShrink(roster, asked) : null;
+  const [{ size, goal }, wanted] = [roster.config, request.clusterSize];
+  const awaitsSecond = size === 1 && wanted > 1 && roster.candidates.length === 0 && !isLocal;
+  if (goal !== wanted && (goal !== undefined || awaitsSecond)) return propose({ kind: 'aim', goal: wanted }, asked);
+  if (wanted > size) return planGrowth(roster, asked);
+  return wanted < size ? planShrink(roster, asked) : null;
 }
 
 function planReplacement(roster: Roster, leavingName: NodeName, joiningName: NodeName): Plan {

@@ -80,9 +80,11 @@ function outcomeOf(state: State, open: OpenRequest, context: Context): Outcome {
 
 function resizeOutcome(state: State, roster: Roster, request: ClusterRequest & { kind: 'resize' }): Outcome {
   if (request !== currentRequest(state)) return PENDING;
-  const { size } = roster.config;
+  const { size, goal } = roster.config;
   const hasQuorum = roster.electorate.length >= roster.quorum;
-  if (size === 1 && blockedBy(state.plan) === 'new_node_needed') return refusal('grow_needs_node', {});
+  if (state.settings.isLocal && request.clusterSize > 1) return refusal('local_cannot_grow', {});
+  if (goal !== undefined)
+    return goal === request.clusterSize && blockedBy(state.plan) === 'new_node_needed' ? null : PENDING;
   if (size === 2 && request.clusterSize === 1 && !hasQuorum)
     return refusal('shrink_needs_both', { nodes: namesOf(roster.membersThatAre('missing', 'failed')) });
   return hasQuorum && size === request.clusterSize && roster.nodesThatAre('behind').length === 0 ? null : PENDING;

@@ -1,10 +1,11 @@
 /** The state, inputs and effects of the membership state machine (core.ts). */
-import type { EventOf, PlainError } from '../../runtime/internal.ts';
+import type { PlainError } from '../../runtime/internal.ts';
 import type { Ballot, Config, MemberId, NodeName } from '../paxos/messages.ts';
 import { hasMember } from '../paxos/transfer.ts';
 import { NO_VOTE, type ClusterConfig, type HardState, type Vote } from '../storage/hard-state.ts';
+import type { LogMark, LogReport } from '../storage/log-marks.ts';
 import { isForced } from './config.ts';
-import type { MembershipEventFields } from './log-messages.ts';
+import type { ClusterLogEvent } from './log-messages.ts';
 import type { NodeStatus, PeerMessage, SharedRequest, Trouble } from './messages.ts';
 import type { CheckedClusterOptions } from './options.ts';
 import { isProposal, type Plan, type Proposal } from './planner.ts';
@@ -93,6 +94,8 @@ export interface State {
   readonly startedAt: number;
   /** A step may replace the hard state. The caller must then save it before it performs the effects of that step. */
   hard: HardState;
+  /** The highest known marks of the members' logs. The caller saves them when it can. */
+  marks: readonly LogMark[];
   trouble: Trouble | null;
   isOpening: boolean;
   /** The tables have been written by a state transfer that has not finished. */
@@ -140,6 +143,8 @@ export type Input =
   | { readonly kind: 'request'; readonly id: number; readonly request: ClusterRequest; readonly timeoutMs: number }
   | { readonly kind: 'withdraw'; readonly id: number }
   | { readonly kind: 'opened' }
+  /** The log of this node has grown. */
+  | { readonly kind: 'synced' }
   /** In local mode, this node has opened the data directory. `Context.saved` is the hard state in it. */
   | { readonly kind: 'tookOver' }
   | { readonly kind: 'trouble'; readonly trouble: Trouble }
@@ -160,7 +165,7 @@ export type Effect =
   /** The node has become a member: copy the keys that have changed. */
   | { readonly kind: 'finishTransfer'; readonly config: Config }
   | { readonly kind: 'cancelTransfer' }
-  | { readonly kind: 'log'; readonly event: EventOf<MembershipEventFields> };
+  | { readonly kind: 'log'; readonly event: ClusterLogEvent };
 
 /** What a step gets from outside, and where it puts its effects. */
 export interface Context {
@@ -169,6 +174,7 @@ export interface Context {
   readonly systemMs: number;
   /** The hard state that was last saved. */
   readonly saved: HardState;
+  readonly report: LogReport | null;
   /** The buckets for which this node has keys. */
   readonly tables: readonly string[];
   readonly effects: Effect[];

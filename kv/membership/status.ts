@@ -71,6 +71,8 @@ export interface ClusterStatus {
   readonly members: readonly NodeName[];
   /** The connected non-voting nodes, including this node if it is one. The nodes of CLI commands are not listed. */
   readonly nonVoters: readonly NodeName[];
+  /** In Postgres and Redis mode, how each connected instance is linked to this one. */
+  readonly links?: Readonly<Record<NodeName, 'direct' | 'relay'>>;
   /** The newest configuration that this node knows, or null if it knows none. */
   readonly configuration: ConfigStatus | null;
   readonly buckets: readonly BucketStatus[];
@@ -91,11 +93,12 @@ export function isAnswered({ hasQuorum, buckets }: ClusterStatus): boolean {
   return hasQuorum && buckets.every((bucket) => bucket.hasQuorum || !bucket.isRequired);
 }
 
-export function statusOf(state: State): ClusterStatus {
+export function statusOf(state: State, isRestoring = false): ClusterStatus {
   const roster = rosterOf(state);
   const conditions = clusterConditions(state);
   if (roster !== null)
     for (const bucket of state.buckets.keys()) conditions.push(...bucketConditions(state, roster, bucket));
+  if (isRestoring) conditions.push({ code: 'restore_incomplete' });
   const mode = state.settings.isLocal ? ({ isLocal: true } as const) : {};
   const common = { node: state.hard.name, ...mode, conditions, waits: describeConditions(conditions) };
   return { ...common, ...(roster === null ? beforeBootstrap(state) : factsFromRoster(state, roster)) };

@@ -5,11 +5,12 @@
 import type { Pid, Self } from '../../runtime/index.ts';
 import { TermWriter } from '../../runtime/internal.ts';
 import { ZERO } from '../paxos/ballot.ts';
-import type { Key } from '../paxos/messages.ts';
+import type { Ballot, Key } from '../paxos/messages.ts';
 import type { Progress } from '../paxos/transfer.ts';
 import { isCount, isBoolean, isString, listOf, orNull, union, type Shape } from '../servers/shape.ts';
 import { writeEntry } from '../storage/entry-fields.ts';
 import { writeBallot, writeCount } from '../storage/fields.ts';
+import type { Positioned } from '../storage/keys/shards.ts';
 import type { Replica } from '../storage/replica.ts';
 import type { Changes, Storage } from '../storage/storage.ts';
 import type { Table } from '../storage/table.ts';
@@ -93,20 +94,13 @@ export class TransferServer {
   }
 
   #page(table: Table | undefined, { from, keys }: TransferQuery & { kind: 'page' }): Page {
-    const writer = this.#writer;
-    writeBallot(writer, table?.acceptor.lowWater ?? ZERO);
-    if (table === undefined) return { bytes: writer.take(), next: null };
-    const stored = table.acceptor.keys;
-    let last = -1;
-    for (const [position, key] of keys?.entries() ?? stored.keysFrom(from)) {
-      if (position > last && last >= 0 && writer.position >= PAGE_BYTES)
-        return { bytes: writer.take(), next: position };
-      const entry = stored.peek(key);
-      if (entry === undefined) continue;
-      writeCount(writer, (last = position));
-      writeEntry(writer, key, entry);
+    if (table === undefined) return writePage(this.#writer, ZERO, [], PAGE_BYTES);
+    const { keys: stored, lowWater } = table.acceptor;
+    function* entries(): Generator<Positioned> {
+      for (const [position, key] of keys?.entries() ?? stored.keysFrom(from))
+        yield [position, key, () => stored.peek(key)];
     }
-    return { bytes: writer.take(), next: null };
+    return writePage(this.#writer, lowWater, entries(), PAGE_BYTES);
   }
 
   #changes(storage: Storage, client: Pid): ChangedKeys | null {
@@ -127,6 +121,20 @@ export class TransferServer {
     if (part.length === 0) tracker.pending = null;
     return part;
   }
+}
+
+/** The page ends at the first new position after `bytesMax`. */
+export function writePage(writer: TermWriter, lowWater: Ballot, entries: Iterable<Positioned>, bytesMax: number): Page {
+  writeBallot(writer, lowWater);
+  let last = -1;
+  for (const [position, key, read] of entries) {
+    if (position > last && last >= 0 && writer.position >= bytesMax) return { bytes: writer.take(), next: position };
+    const entry = read();
+    if (entry === undefined) continue;
+    writeCount(writer, (last = position));
+    writeEntry(writer, key, entry);
+  }
+  return { bytes: writer.take(), next: null };
 }
 
 function* keysIn(changes: readonly [string, Map<Key, true>][]): Generator<ChangedKeys[number]> {

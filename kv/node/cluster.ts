@@ -12,10 +12,12 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
+import { noteDiskOutage } from '../errors.ts';
 import { changeRedisServers } from './instances/redis-servers.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
 import { ClusterServer } from '../membership/cluster-server.ts';
+import { describeConditions } from '../membership/log-messages.ts';
 import { isId } from '../membership/messages.ts';
 import { checkClusterOptions, type ClusterOptions } from '../membership/options.ts';
 import { isDialable } from '../membership/peer-names.ts';
@@ -63,6 +65,8 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;
     last = status;
+    const disks = status.hasQuorum ? [] : status.conditions.filter(({ code }) => code === 'disk_failed');
+    noteDiskOutage(innerOf(self).scheduler, describeConditions(disks).join(' ') || null);
     asListener(() => notifyListeners(events, 'status', status));
     if (isNew) asListener(() => notifyListeners(events, 'quorum', status));
   };

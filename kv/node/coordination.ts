@@ -9,6 +9,7 @@ import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../coordination/leases/lease.ts'
 import { callService } from '../coordination/lock-server/client.ts';
 import { LOCK_BUCKET, LOCK_SERVER } from '../coordination/lock-server/messages.ts';
 import { LockServer } from '../coordination/lock-server/server.ts';
+import { registersAt } from '../coordination/registers.ts';
 import { NAMES_SERVER } from '../coordination/singletons/messages.ts';
 import { NamesServer } from '../coordination/singletons/names-server.ts';
 import { externalStores } from './instances/store.ts';
@@ -56,6 +57,7 @@ export function lockServerSpec({ leaseMs, leavesChildren = false }: LockSettings
  */
 export async function startNames(at: Scheduler): Promise<void> {
   hostDefinedActors(at);
+  await registersAt(at).loadInsertStatement();
   if (at.whereis(NAMES_SERVER) !== undefined) return;
   await runProcess(at, async (self) => {
     const start = (supervisor: Self): Promise<Pid> => {
@@ -67,7 +69,15 @@ export async function startNames(at: Scheduler): Promise<void> {
   });
 }
 
-/** Lets the work under this node's locks finish, stops its singletons, and releases its lease. */
-export async function drainLocks(at: Scheduler): Promise<void> {
-  await callService(at, { kind: 'drain' }, Infinity).catch(asStoreError);
+/**
+ * Lets the work under this node's locks finish, stops its singletons, and releases its lease. If locks are still in use
+ * after a bounded time, it calls `onInUse` and continues to wait.
+ */
+export async function drainLocks(at: Scheduler, onInUse?: () => Promise<void>): Promise<void> {
+  try {
+    if ((await callService(at, { kind: 'drain' }, Infinity)).length > 0) await onInUse?.();
+    await callService(at, { kind: 'finish' }, Infinity);
+  } catch (error) {
+    asStoreError(error);
+  }
 }

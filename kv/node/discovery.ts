@@ -44,12 +44,12 @@ const systemResolvers: Resolvers = {
     (await Promise.all([dns.resolve4(target).catch(() => []), dns.resolve6(target).catch(() => [])])).flat(),
 };
 
-export function isDiscovery(peers: readonly string[] | Discovery | undefined): peers is Discovery {
+export function isDiscovery(peers: unknown): peers is Discovery {
   return typeof peers === 'string' || typeof peers === 'function';
 }
 
 /** The port in `dns:NAME:PORT`. */
-export function portOfLookup(peers: readonly string[] | Discovery | undefined): number | undefined {
+export function portOfLookup(peers: unknown): number | undefined {
   const port = typeof peers === 'string' ? LOOKUP.exec(peers)?.[2] : undefined;
   return port === undefined ? undefined : Number(port);
 }

@@ -18,11 +18,36 @@ export const NODE_ERRORS = {
   ],
   missing_mode: [
     'badarg',
-    'startQuorate: local is false, and no other mode is selected. Set postgres, redis or peers.',
+    'startQuorate: no mode is selected, and <why>. With a store of its own, each machine would run every job. Set one of these variables, or the option of the same name:\n  QUORATE_POSTGRES=postgres://user:password@host/database\n  QUORATE_REDIS=redis://host1,redis://host2,redis://host3\n  QUORATE_PEERS=host1,host2,host3 QUORATE_COOKIE=secret\n  QUORATE_LOCAL=true QUORATE_DATA_DIR=/var/lib/app (only ever one machine or container)\nIf local mode already has data in .quorate, name that directory or move it. For development, set NODE_ENV=development or QUORATE_LOCAL=true.',
   ],
-  local_on_platform: [
+  empty_mode: [
     'badarg',
-    'startQuorate: this instance runs on <platform> (<variable> is set), where local mode would run every job once per machine. Set postgres, redis or peers (QUORATE_POSTGRES, QUORATE_REDIS, QUORATE_PEERS). If there is only ever one machine, set local: true (QUORATE_LOCAL=true).',
+    'startQuorate: <argument> is empty or undefined, and no other mode is selected. Give it a value. To use local mode instead, remove it or set QUORATE_LOCAL=true.',
+  ],
+  empty_setting: [
+    'badarg',
+    'startQuorate: <argument> is empty or undefined. Give it a value, or remove it if you want the default.',
+  ],
+  misspelled_variable: [
+    'badarg',
+    'startQuorate: <variable> is not a variable of quorate. Rename it to <expected>, or remove it.',
+  ],
+  misspelled_option: ['badarg', 'startQuorate: there is no option <argument>. Write <expected>.'],
+  data_dir_not_lasting: [
+    'badarg',
+    'startQuorate: the data directory <path> does not exist and was not created, because <why>. A deploy could leave the data behind. Set dataDir or QUORATE_DATA_DIR to an absolute path that outlives a deploy, and move the data of the previous release there. To start empty in this place, create the directory.',
+  ],
+  data_dir_in_release: [
+    'badarg',
+    'startQuorate: the data directory <path> is inside the release <found>, so the next deploy would start empty. Set dataDir or QUORATE_DATA_DIR to an absolute path outside of the releases, and move the data of the previous release there.',
+  ],
+  data_dir_nested: [
+    'badarg',
+    'startQuorate: the data directory <path> has no data, but <found> does. Set dataDir or QUORATE_DATA_DIR to that path.',
+  ],
+  data_dir_moved: [
+    'badarg',
+    'The data directory is <path>, but an earlier version of quorate has used <found>. Stop all instances, and move that directory to the new path. If you do not need its data, delete it.',
   ],
   not_in_local_mode: [
     'badarg',
@@ -47,6 +72,10 @@ export const NODE_ERRORS = {
     'timeout',
     'The store on <node> did not start: it waited <timeoutMs> ms for <waitingFor>. Check whether the disk is responding.',
   ],
+  previous_node_in_use: [
+    'timeout',
+    'startQuorate waited <timeoutMs> ms for <node>, which was stopped but still has locks in use. End their functions, and call resign() in a leader.',
+  ],
   cluster_service_exited: ['start_failed', 'The cluster service on <node> exited during startup.'],
   quorum_timeout: ['timeout', 'Timed out waiting for a quorum: <why>'],
   ready_timeout: ['timeout', '<node> was not ready in time: <why>'],
@@ -62,9 +91,13 @@ export const NODE_ERRORS = {
     '<path> has format version <received>, but this release reads version <limit>. Use the release that wrote the file.',
   ],
   backup_damaged: ['backup_unusable', '<path> is truncated or corrupt. Nothing was restored. Use another copy.'],
-  backup_bucket_stopped: [
-    'backup_refused',
-    'No connected node runs these buckets: <bucket>. Nothing was saved. Start them, or pass --skip-stopped.',
+  voters_unavailable: [
+    'no_quorum',
+    'The voters are not available. <why> See quorate status, and run the command again.',
+  ],
+  restore_incomplete: [
+    'restore_incomplete',
+    'This store has only a part of a backup. If quorate restore is no longer running, run it again with the same file.',
   ],
   restore_bucket_missing: [
     'restore_refused',
@@ -72,11 +105,11 @@ export const NODE_ERRORS = {
   ],
   restore_not_empty: [
     'restore_refused',
-    'The cluster already has data in bucket <bucket>. Restore into a new cluster, before the application writes to it.',
+    'The store already has data in bucket <bucket>. Restore into a new store, before the application writes to it.',
   ],
   restore_of_other_file: [
     'restore_refused',
-    'The cluster contains an incomplete restore of another backup. Finish that restore, or use a new cluster.',
+    'The store contains an incomplete restore of another backup. Finish that restore, or use a new store.',
   ],
 } as const;
 

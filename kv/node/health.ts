@@ -4,6 +4,7 @@
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
+import { actorMetricsAt } from '../actors/host.ts';
 import { proposerName } from '../bucket/names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
@@ -22,6 +23,8 @@ export interface Health {
   readonly ready: boolean;
   /** What the node is waiting for, as `{ code, message, ...fields }`. It is empty when the node is healthy. */
   readonly waits: readonly HealthReason[];
+  /** In Postgres and Redis mode, whether each connected instance is linked directly or through the database. */
+  readonly links?: NonNullable<ClusterStatus['links']>;
 }
 
 export const STARTING: Health = {
@@ -41,8 +44,8 @@ export function servingUntil(
   previousMs: number,
   nowMs: number,
 ): number {
-  const { node, hasQuorum, configuration, buckets } = status;
-  if (!hasQuorum) return -Infinity;
+  const { node, hasQuorum, configuration, buckets, conditions } = status;
+  if (!hasQuorum || conditions.some(({ code }) => code === 'restore_incomplete')) return -Infinity;
   const isServed = ({ bucket }: BucketSpec): boolean => buckets.some((one) => one.bucket === bucket && one.hasQuorum);
   const catchingUp = membersIn(configuration, 'catching_up');
   if (specs.every(isServed) && !catchingUp.includes(node)) return Infinity;
@@ -54,4 +57,11 @@ export function explainRestarting(node: LocalNode, buckets: readonly BucketSpec[
   return buckets
     .filter(({ bucket }) => node.whereis(proposerName(bucket)) === undefined)
     .map(({ bucket }) => healthReason({ code: 'bucket_restarting', bucket }));
+}
+
+/** The node stays ready, because no other instance would do better. */
+export function explainBlockedActors(node: LocalNode): HealthReason[] {
+  return actorMetricsAt(node.scheduler)
+    .filter(({ blockedActors }) => blockedActors > 0)
+    .map(({ type, blockedActors: count }) => healthReason({ code: 'actors_blocked', type, count }));
 }

@@ -29,7 +29,7 @@ interface Input {
  * been idle the longest. Connections are kept alive, so that a node without free file descriptors can still be
  * inspected.
  */
-export async function createBoundedServer(onRequest: RequestListener): Promise<Server> {
+export async function createBoundedServer(onRequest: RequestListener, bodyBytesMax: number = 0): Promise<Server> {
   const { createServer } = await importHttp();
   const open = new Map<Socket, Input>();
   const times = { headersTimeout: HEADERS_MS, requestTimeout: 2 * HEADERS_MS, connectionsCheckingInterval: 1000 };
@@ -45,7 +45,7 @@ export async function createBoundedServer(onRequest: RequestListener): Promise<S
     onRequest(request, response);
   });
   server.on('connection', (socket: Socket) => {
-    open.set(socket.unref(), limitInput(socket));
+    open.set(socket.unref(), limitInput(socket, UNANSWERED_MAX.bytes + bodyBytesMax));
     socket.once('close', () => open.delete(socket));
     const [longestIdle = socket] = open.keys();
     if (open.size > CONNECTIONS_MAX) open.delete(longestIdle.destroy());
@@ -76,13 +76,13 @@ export async function listenHttp(
  * Checks the limits before Node's HTTP parser sees the input. The parser can turn one read into thousands of requests,
  * and continues even after the first of them has closed the socket.
  */
-function limitInput(socket: Socket): Input {
+function limitInput(socket: Socket, bytesMax: number): Input {
   const input = { requests: 0, lines: 0, bytes: 0 };
   const parsers = socket.listeners('data');
   socket.removeAllListeners('data').on('data', (bytes: Buffer) => {
     input.bytes += bytes.length;
     input.lines += bytes.toString('latin1').split('\n', UNANSWERED_MAX.lines + 2).length - 1;
-    if (input.lines > UNANSWERED_MAX.lines || input.bytes > UNANSWERED_MAX.bytes) socket.destroy();
+    if (input.lines > UNANSWERED_MAX.lines || input.bytes > bytesMax) socket.destroy();
     if (!socket.destroyed) for (const parse of parsers) parse.call(socket, bytes);
   });
   return input;

@@ -17,6 +17,8 @@ interface Description {
   /** Identifies the table of OS processes; null unless the node's name is a loopback address. */
   readonly processTable: string | null;
   readonly osPid: number;
+  /** It is only displayed. */
+  readonly host?: string;
 }
 
 const isDescription = object({
@@ -50,6 +52,7 @@ export function incarnationAt(
       creation: placeholderPid(at).creation,
       processTable: leavesChildren ? null : processTable,
       osPid: at.env === realEnv ? process.pid : 0,
+      ...(at.env === realEnv && { host: hostname() }),
     };
   };
   const hasEnded = (described: unknown): boolean => {
@@ -62,6 +65,12 @@ export function incarnationAt(
     );
   };
   return { describe, hasEnded };
+}
+
+/** Where the node of a lease runs, or null if its description does not say. */
+export function osProcessIn(described: unknown): { readonly host: string; readonly pid: number } | null {
+  const { host, osPid: pid } = isDescription(described) ? (described as Description) : { host: null, osPid: 0 };
+  return typeof host === 'string' ? { host, pid } : null;
 }
 
 /** Includes the pid namespace, because containers may share a loopback interface without sharing process ids. */

@@ -50,6 +50,7 @@ export interface HealthReasonFields extends StoreFailureFields, ConditionFields 
   store_thread_down: { detail: string };
   store_thread_blocked: Blocked;
   bucket_restarting: { bucket: string };
+  actors_blocked: { type: string; count: number };
 }
 
 export type NodeLogEvent = EventOf<NodeLogFields>;
@@ -115,7 +116,7 @@ export const NODE_LOG: LogTable<NodeLogFields> = {
   unknown_variable: warn((f) => `Unknown environment variable ${f.variable}. Did you mean ${f.suggestion}?`),
   cookie_has_whitespace: warn(
     () =>
-      'The cookie begins or ends with whitespace. Cookie files are trimmed, so nodes that use one cannot connect. Remove the whitespace.',
+      'The cookie is surrounded by whitespace or quotes, which this node ignores. A node that takes them literally, such as an Erlang node, cannot connect. Remove them.',
   ),
   cookie_not_utf8: warn(
     () =>
@@ -143,4 +144,7 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
   store_thread_down: error((f) => `The store is waiting for its thread to restart: ${f.detail}`),
   store_thread_blocked: warn((f) => `Thread ${f.thread}, which runs the store and the connections, is ${blocked(f)}.`),
   bucket_restarting: warn((f) => `Bucket ${f.bucket} is restarting on this node. If this lasts, see the log.`),
+  actors_blocked: warn(
+    (f) => `Parked messages block ${f.count} of the actors of type ${f.type}. Retry or discard them.`,
+  ),
 };

@@ -34,9 +34,18 @@ export class Family {
 }
 
 /** Returns all metric families, including those that have no samples. */
-export function familiesOf({ cluster, threads, peers, buckets }: Metrics): readonly Family[] {
-  return [...clusterFamilies(cluster), ...bucketFamilies(buckets), ...threadFamilies(threads), ...peerFamilies(peers)];
+export function familiesOf({ cluster, threads, peers, buckets, actors, runs }: Metrics): readonly Family[] {
+  return [
+    ...clusterFamilies(cluster),
+    ...bucketFamilies(buckets),
+    ...threadFamilies(threads),
+    ...peerFamilies(peers),
+    ...actorFamilies(actors),
+    ...runFamilies(runs),
+  ];
 }
+
+export const NO_METRICS: Metrics = { cluster: null, threads: [], peers: [], buckets: [], actors: [], runs: [] };
 
 /** Renders the metrics in the Prometheus text format. */
 export function metricsText(metrics: Metrics): string {
@@ -130,6 +139,38 @@ function threadFamilies(threads: readonly ThreadStats[]): Family[] {
     busy.add(own.busyMs / 1000, { thread });
   }
   return [processes, mailbox, exits, heap, busy, delay];
+}
+
+function actorFamilies(types: Metrics['actors']): Family[] {
+  const active = new Family('actors_active', 'gauge', 'Number of actors in memory');
+  const overdue = new Family(
+    'actors_overdue',
+    'gauge',
+    'Number of actors that wait to be woken for a timer that is due',
+  );
+  const backlogged = new Family('actors_backlogged', 'gauge', 'Number of actors of this node with unread messages');
+  const oldest = new Family('actor_message_age_seconds', 'gauge', 'Age of the oldest unread message on this node');
+  const parked = new Family('actors_parked', 'gauge', 'Number of actors with parked messages, on all nodes');
+  const blocked = new Family('actors_blocked', 'gauge', 'Number of actors whose messages wait for a parked one');
+  for (const { type, ...own } of types) {
+    active.add(own.activeActors, { type });
+    overdue.add(own.overdueActors, { type });
+    backlogged.add(own.backloggedActors, { type });
+    oldest.add(own.oldestMessageMs / 1000, { type });
+    parked.add(own.parkedActors, { type });
+    blocked.add(own.blockedActors, { type });
+  }
+  return [active, overdue, backlogged, oldest, parked, blocked];
+}
+
+function runFamilies(runs: Metrics['runs']): Family[] {
+  const methods = new Family('actor_runs_total', 'counter', 'Number of runs of actor methods, by cause and outcome');
+  const jobs = new Family('cron_runs_total', 'counter', 'Number of runs of cron jobs, by outcome');
+  for (const { kind, name, outcome, count } of runs) {
+    if (kind === 'cron') jobs.add(count, { schedule: name, outcome });
+    else methods.add(count, { type: name, kind, outcome });
+  }
+  return [methods, jobs];
 }
 
 function peerFamilies(peers: readonly PeerMetrics[]): Family[] {

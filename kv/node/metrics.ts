@@ -3,6 +3,8 @@ import type { LocalNode, Self, ThreadStats } from '../../runtime/index.ts';
 import { innerOf, nameAtom, pidThread, runProcess, tuple2 } from '../../runtime/internal.ts';
 import { CallError } from '../../supervisors/index.ts';
 import { callServer } from '../../supervisors/server/call.ts';
+import { actorMetricsAt, type ActorMetrics } from '../actors/host.ts';
+import { runCountsAt, type RunCount } from '../coordination/run-counts.ts';
 import type { ProposerMetrics } from '../bucket/proposer/proposer-server.ts';
 import type { ClusterStatus } from '../membership/status.ts';
 import { proposerName } from '../bucket/names.ts';
@@ -35,6 +37,10 @@ export interface Metrics {
   readonly peers: readonly PeerMetrics[];
   /** One entry per bucket that runs on this node. A bucket that does not answer is left out. */
   readonly buckets: readonly BucketMetrics[];
+  /** One entry per actor type that the application's thread hosts. */
+  readonly actors: readonly ActorMetrics[];
+  /** The methods of actors and the cron jobs that have run on the application's thread. */
+  readonly runs: readonly RunCount[];
 }
 
 /**
@@ -69,7 +75,13 @@ export class Meter {
     });
     const queued = threads.flatMap(({ queuedBytes }) => Object.entries(queuedBytes));
     const peers = queued.map(([name, bytes]) => runProcess(scheduler, (self) => peerMetrics(self, name, bytes)));
-    return { threads, peers: await Promise.all(peers), buckets: (await buckets).filter((one) => one !== null) };
+    return {
+      threads,
+      peers: await Promise.all(peers),
+      buckets: (await buckets).filter((one) => one !== null),
+      actors: actorMetricsAt(scheduler),
+      runs: runCountsAt(scheduler),
+    };
   }
 
   /** Resolves to null if the bucket does not run here or does not answer. */

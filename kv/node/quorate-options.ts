@@ -10,6 +10,7 @@ import {
   runtimeError,
   stderrLogger,
 } from '../../runtime/internal.ts';
+import type { PostgresOption } from '../backends/postgres/config.ts';
 import { checkBucketOptions, type CheckedBucketOptions } from '../bucket/bucket.ts';
 import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
 import { isNodeName, type ClusterOptions } from '../membership/options.ts';
@@ -28,20 +29,20 @@ export type NodeBucket = Pick<CheckedBucketOptions, 'bucket' | 'ephemeral'>;
 /**
  * The options of `startQuorate`.
  *
- * `peers`, `postgres` and `redis` each select a deployment mode. Without them the node runs in local mode. Some options
- * can also come from a `QUORATE_*` environment variable; docs/reference/options.md lists them. An option in
- * code takes precedence.
+ * `local`, `peers`, `postgres` and `redis` each select a deployment mode. In development, the default is local mode. A
+ * mode option that is empty or undefined is an error, unless another mode is selected. Some options can also come from
+ * a `QUORATE_*` environment variable; docs/reference/options.md lists them. An option in code takes precedence.
  */
 export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptions {
   /**
-   * Selects local mode where it is not the default: on a hosting platform, or together with `name`. With false, a start
-   * without `peers`, `postgres` or `redis` is refused.
+   * Selects local mode, which is the default only in development. With false, a start without `peers`, `postgres` or
+   * `redis` is refused.
    */
   readonly local?: boolean;
-  /** Selects Postgres mode: the URL of a database that all instances share. It needs the package `pg`. */
-  readonly postgres?: string;
-  /** Selects Redis mode: the URLs of three or more independent Redis or Valkey servers. */
-  readonly redis?: readonly string[];
+  /** Selects Postgres mode: the URL of a database that all instances share, or the settings of `pg.Client`. */
+  readonly postgres?: PostgresOption | undefined;
+  /** Selects Redis mode: the URLs of three or more independent Redis or Valkey servers, as an array or a list. */
+  readonly redis?: readonly string[] | string | undefined;
   /**
    * Separates applications that share a Postgres database or Redis servers. It consists of up to 100 letters, digits
    * and the characters `_.:-`. Default: `'default'`.
@@ -49,10 +50,11 @@ export interface QuorateOptions extends Omit<ClusterOptions, 'peers'>, NodeOptio
   readonly namespace?: string;
   /**
    * Selects Paxos mode, which also needs `cookie`. It is the list of initial members, the same on all nodes, or a
-   * lookup that finds all nodes. An entry is `host:port` or a node name. The default port is `listen.port`, or 4370.
+   * lookup that finds all nodes. The list is an array, or a string with commas. An entry is `host:port` or a node name.
+   * The default port is `listen.port`, or 4370.
    * Without `name`, the node finds its own entry. A node that is not in the list only joins.
    */
-  readonly peers?: readonly string[] | Discovery;
+  readonly peers?: readonly string[] | Discovery | (string & {}) | undefined;
   /** Buckets to start besides the default one, as names or with options. The list may include the default one. */
   readonly buckets?: readonly (string | Atom | NodeBucket)[];
   /**
@@ -101,6 +103,15 @@ const NAMES: Readonly<Record<keyof QuorateOptions, true>> = {
   stopOnSignals: true,
   ...NODE_OPTIONS,
 };
+
+/** Catches `postgresUrl` and `datadir`, even if their value is undefined. @throws `badarg` */
+export function assertSpelling(options: object): void {
+  for (const argument of Object.keys(options).filter((one) => !(one in NAMES))) {
+    const plain = argument.toLowerCase().replace(/[_-]|url$|ms$/g, '');
+    const expected = Object.keys(NAMES).find((known) => known.toLowerCase().replace(/ms$/, '') === plain);
+    if (expected !== undefined) throw nodeError('misspelled_option', { argument, expected });
+  }
+}
 
 /** @throws `badarg` */
 export function assertQuorateOptions(options: QuorateOptions): void {

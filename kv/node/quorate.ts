@@ -1,69 +1,46 @@
 /**
- * `startQuorate`, which starts a node together with its cluster service, buckets and lock server. They form one
- * supervision tree on the node's system thread (cluster-tree.ts). modes/ turns the options into a deployment.
+ * A running node, as `startQuorate` returns it.
  *
  * Invariants:
  *
- * - A start that fails stops everything that it has started.
  * - A graceful shutdown releases the locks, hands over the vote and unlocks the data directory, in that order.
  * - Liveness never depends on the quorum (health.ts).
  */
 import type { Server } from 'node:http';
 import { EventEmitter } from 'eventemitter3';
-import { hasCode, LocalNode, type Env, type QuorateError } from '../../runtime/index.ts';
+import type { Env, LocalNode } from '../../runtime/index.ts';
 import {
   assertKnown,
-  assertNodeOptions,
-  assertOptions,
   assertTimeout,
-  asSystemLimit,
   knownEvent,
   logChannel,
   logLine,
   realEnv,
-  reserveNames,
   runProcess,
   subscribeToLog,
   notifyListeners,
-  writeLog,
 } from '../../runtime/internal.ts';
 import { holdErrors } from '../../supervisors/application/shutdown.ts';
 import { leaveWaiting } from '../coordination/locks/acquire.ts';
-import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
 import type { ClusterStatus } from '../membership/status.ts';
-import { DashboardService } from '../tools/dashboard/service.ts';
-import type { DashboardOptions, Dashboard } from '../tools/dashboard/server.ts';
 import { ANCHOR, runAnchor } from '../bucket/operations/lifetime.ts';
 import type { WaitOptions } from '../bucket/operations/kv-options.ts';
 import { asListener } from '../servers/processes.ts';
 import { hasLocks, type TreeOptions } from './cluster-tree.ts';
 import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts';
-import { GLOBAL_NAMES_ENTRY, startNames } from './coordination.ts';
+import { startNames } from './coordination.ts';
 import { runDiscovery, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
-import { serveHealth } from './health-server.ts';
-import { explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
-import { healthReason, NODE_LOG, type HealthReason, type Log, type NodeLogEvent } from './log-messages.ts';
+import { explainBlockedActors, explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
+import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
-import type { Deployment } from './modes/deployment.ts';
-import { planDeployment } from './modes/select.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
-import {
-  assertQuorateOptions,
-  bucketsByStorage,
-  loggerOf,
-  nodeBuckets,
-  nodeOptionsOf,
-  type QuorateOptions,
-} from './quorate-options.ts';
+import type { CreateObserver, Dashboard, DashboardOptions, Observer } from './observer.ts';
+import type { QuorateOptions } from './quorate-options.ts';
 import { whenReady, type Ready } from './ready.ts';
-import { explainCookie, explainUnknownVariables, withEnvironment } from './settings.ts';
-import { exitOnSignals, unregister, unregisterAfter, onExit, stopOnExit } from './signals.ts';
-import { startOnce } from './start-once.ts';
+import { unregister, unregisterAfter, onExit } from './signals.ts';
 import { Stopping } from './stopping.ts';
 import { StoreManager } from './store-manager.ts';
-
-const PORT_ATTEMPTS = 3;
 
 /**
  * A running node, as `startQuorate` returns it. Functions such as `kv.set`, `withLock` and `cron` find the node by
@@ -119,126 +96,32 @@ export interface Quorate {
    */
   observe(options?: DashboardOptions): Promise<Dashboard>;
   /**
-   * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. Functions that hold locks
-   * get 5 s to finish, and singletons and actors get 20 s. Further calls wait for the same shutdown.
+   * Shuts down gracefully: hands off actors, stops the node and unlocks the data directory. It waits 5 s for functions
+   * that hold locks, and 20 s for singletons and actors. Further calls wait for the same shutdown.
+   *
+   * A function that takes longer keeps its lock. The call then logs `locks_in_use` and resolves, and the node finishes
+   * stopping when the function has ended. It is safe to exit the OS process before that.
    *
    * An uncaught error during the shutdown is thrown afterwards.
    */
   stop(): Promise<void>;
 }
 
-/**
- * Starts a node, which makes `kv`, `withLock`, `cron`, `actors` and the rest of the API available in this OS process.
- * It resolves when the node is running, which may be before there is a quorum. Await `ready()` for that.
- *
- * ```ts
- * const quorate = await startQuorate();
- * await quorate.ready();
- * await kv.set('apples', 3);
- * await quorate.stop();
- * ```
- *
- * Without options, the instances of the application on this machine coordinate through the directory `.quorate`
- * (docs/operations/one-machine.md). For several machines, pass `postgres`, `redis` or `peers`. A second call with the
- * same options returns the running node, so modules that are evaluated again (Next.js in development) keep their node.
- *
- * Rejects with:
- *
- * - `badarg` for an invalid option or environment variable.
- * - `name_taken`, `port_in_use` and the other errors of `LocalNode.start`.
- * - `state_in_use`, `state_damaged`, `state_foreign` or `state_unusable` if the data directory cannot be used.
- * - `backend_unavailable` if Postgres or Redis cannot be used within 10 s.
- * - `timeout` if the start makes no progress for 60 s.
- */
-export async function startQuorate(options: QuorateOptions = {}): Promise<Quorate> {
-  assertOptions(options, 'startQuorate');
-  const settings: QuorateOptions = withEnvironment(options, process.env);
-  assertQuorateOptions(settings);
-  return startOnce(settings, () => deploy(settings));
-}
-
-async function deploy(options: QuorateOptions): Promise<RunningQuorate> {
-  const { buckets = [], locks = true } = options;
-  const own = nodeBuckets(locks ? [LOCK_BUCKET, ...buckets] : buckets);
-  let deployment = await planDeployment(options, process.env);
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await startNode(options, deployment, own);
-    } catch (error) {
-      const isTaken = hasCode(error, 'port_in_use')
-        ? (error as QuorateError).details['port'] !== options.health?.port
-        : hasCode(error, 'name_taken');
-      const mayRetry = deployment.ifTaken !== undefined || (deployment.hasRandomPort && attempt < PORT_ATTEMPTS);
-      if (!isTaken || !mayRetry) throw error;
-      deployment = await (deployment.ifTaken?.() ?? planDeployment(options, process.env));
-    }
-  }
-}
-
-async function startNode(
-  options: QuorateOptions,
-  deployment: Deployment,
-  own: TreeOptions['buckets'],
-): Promise<RunningQuorate> {
-  const { locks = true, health, stopOnSignals: isStoppedBySignals = true } = options;
-  const { finder, store } = deployment;
-  const nodeOptions = { ...nodeOptionsOf(options), ...deployment.node };
-  const tree = { ...store, buckets: own };
-  assertNodeOptions(nodeOptions, 'startQuorate');
-  const warnings = [...explainUnknownVariables(process.env), ...explainCookie(options.cookie), ...deployment.warnings];
-  for (const event of warnings) writeLog(loggerOf(options), logLine(NODE_LOG, nodeOptions.name, event));
-  for (const { bucket } of tree.buckets) reserveNames(bucket);
-  let running: RunningQuorate | null = null;
-  const probed = {
-    health: () => running?.health() ?? STARTING,
-    metricsText: () => running?.metricsText() ?? Promise.reject(new Error(STARTING.waits[0]?.message)),
-  };
-  let probes: Server | null = null;
-  // The signals of this OS process do not concern simulated nodes.
-  const takesSignals = isStoppedBySignals && options.env === undefined;
-  const onStarted = takesSignals ? exitOnSignals() : null;
-  try {
-    if (health !== undefined) probes = await serveHealth(health, probed);
-    // A thread never reloads a module that failed to load. A failed preload replaces the thread instead.
-    const preload = [...(locks ? [GLOBAL_NAMES_ENTRY] : []), ...(nodeOptions.preload ?? [])];
-    const node = await LocalNode.start({ ...nodeOptions, preload });
-    running = new RunningQuorate(node, tree, options, probes, finder);
-    await running.start();
-    writeLog(loggerOf(options), logLine(NODE_LOG, node.name, startedEvent(node.name, tree)));
-    onStarted?.();
-    if (options.env === undefined) stopOnExit(running, takesSignals);
-  } catch (error) {
-    await running?.stop();
-    probes?.close();
-    onStarted?.();
-    throw asSystemLimit(error);
-  }
-  return running;
-}
-
-function startedEvent(node: string, tree: TreeOptions): NodeLogEvent {
-  if ('external' in tree) {
-    const { backend, namespace } = tree.external;
-    return { code: 'node_started', node, memory: [], disk: [], backend: backend.kind, namespace };
-  }
-  const { isLocal, dataDir } = tree.options;
-  const stored = bucketsByStorage(tree.buckets, tree.storage);
-  return { code: 'node_started', node, ...stored, ...(isLocal && dataDir ? { dataDir } : {}) };
-}
-
-class RunningQuorate implements Quorate {
+export class RunningQuorate implements Quorate {
   readonly node: LocalNode;
   status: ClusterStatus | null = null;
   readonly #tree: TreeOptions;
   readonly #events = new EventEmitter<ClusterEvents>();
   readonly #env: Env | undefined;
   readonly #finder: Finder | null;
-  readonly #observatory: DashboardService;
+  readonly #observer: Observer;
   readonly #meter: Meter;
   readonly #store: StoreManager;
   #wasReady = false;
   #servingUntilMs = -Infinity;
   #stopped: Promise<void> | null = null;
+  /** Settles when the node has stopped, which is later than `stop` if locks are in use. */
+  ended: Promise<void> = Promise.resolve();
   readonly #stopping: Stopping;
   readonly #log: Log = (event) =>
     logChannel.publish({ creation: this.node.creation, line: logLine(NODE_LOG, this.node.name, event) });
@@ -249,6 +132,7 @@ class RunningQuorate implements Quorate {
     options: QuorateOptions,
     probes: Server | null,
     finder: Finder | null,
+    createObserver: CreateObserver,
   ) {
     const { env } = options;
     this.node = node;
@@ -266,16 +150,18 @@ class RunningQuorate implements Quorate {
       this.status = status;
       this.#servingUntilMs = servingUntil(status, tree.buckets, this.#servingUntilMs, node.scheduler.env.now());
       this.#store.onStatus(status);
+      this.#observer.onStatus(status);
       this.#noteReady();
     });
     this.#meter = new Meter(node);
-    this.#observatory = new DashboardService(
+    this.#observer = createObserver({
       node,
-      () => this.#measure('page'),
-      () => this.health().waits,
-    );
+      measure: () => this.#measure('page'),
+      threads: () => this.#meter.threads(),
+      reasons: () => this.health().waits,
+    });
     const unsubscribe = subscribeToLog(node.name, node.creation, (line) => {
-      this.#observatory.onLog(line);
+      this.#observer.onLog(line);
       asListener(() => notifyListeners(this.#events, 'log', ...line));
     });
     node.afterStop(unsubscribe);
@@ -291,7 +177,7 @@ class RunningQuorate implements Quorate {
     // Wakes the follower before its next poll.
     this.node.send(follower, null);
     if (hasLocks(this.#tree)) await startNames(this.node.scheduler);
-    await this.#observatory.start(() => this.#meter.threads());
+    await this.#observer.start();
   }
 
   on<E extends keyof ClusterEvents>(event: E, listener: (...args: ClusterEvents[E]) => void): this {
@@ -366,7 +252,8 @@ class RunningQuorate implements Quorate {
       live: this.#store.isLive,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
-      waits: [...waits, ...this.#explainBuckets()],
+      waits: [...waits, ...this.#explainBuckets(), ...explainBlockedActors(this.node)],
+      ...(this.status?.links && { links: this.status.links }),
     };
   }
 
@@ -390,25 +277,29 @@ class RunningQuorate implements Quorate {
   }
 
   observe(options: DashboardOptions = {}): Promise<Dashboard> {
-    return this.#stopping.unlessStopped('observe', () => this.#observatory.serve(options));
+    return this.#stopping.unlessStopped('observe', () => this.#observer.serve(options));
   }
 
   get isStopping(): boolean {
     return this.#stopped !== null || this.node.isStopping;
   }
 
-  stop({ endsProgram = false } = {}): Promise<void> {
+  stop({ endsProgram = false }: { readonly endsProgram?: boolean } = {}): Promise<void> {
     this.#stopping.begin(endsProgram);
     if (endsProgram) leaveWaiting(this.node.scheduler);
     if (this.#stopped !== null) return this.#stopped;
+    const settled = new Promise<void>((resolve, reject) => {
+      const onOnlyLocksLeft = (): void => (this.#stopping.onHandedOff(), resolve());
+      this.ended = unregisterAfter(this, this.#stop(onOnlyLocksLeft));
+      this.ended.then(resolve, reject);
+    });
     // An uncaught error must not cut the shutdown short.
-    const stopped = this.#env === undefined ? this.#stop().finally(holdErrors()) : this.#stop();
-    return (this.#stopped = unregisterAfter(this, stopped));
+    return (this.#stopped = this.#env === undefined ? settled.finally(holdErrors()) : settled);
   }
 
-  async #stop(): Promise<void> {
-    await this.#observatory.stop();
-    await this.#store.stop();
+  async #stop(onOnlyLocksLeft: () => void): Promise<void> {
+    await this.#observer.stop();
+    await this.#store.stop(onOnlyLocksLeft);
     await this.node.stop();
     this.#events.removeAllListeners();
   }

@@ -1,167 +1,184 @@
 /**
- * Reads the options of `startQuorate` from environment variables. An option in code takes precedence, and an empty
- * variable counts as unset. Each variable can also be read from a file, which suits secrets that are mounted into
- * containers: `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
+ * Combines the options of `startQuorate` with the `QUORATE_*` variables. An option in code takes precedence. Each
+ * variable can also be read from a file, which suits secrets that are mounted into containers:
+ * `QUORATE_COOKIE_FILE=/run/secrets/cookie`.
+ *
+ * A setting that is empty or misspelled is a _gap_: it was meant to have a value. A gap is an error where the default
+ * would select another store or weaken its protection.
  */
-import { readFileSync, statSync } from 'node:fs';
-import { withoutUndefined, runtimeError, showFileError } from '../../runtime/internal.ts';
+import { savedVariables, unwrap } from '../../runtime/environment.ts';
+import { runtimeError, showFileError, withoutUndefined } from '../../runtime/internal.ts';
 import { nodeError } from './error-messages.ts';
-import type { Discovery } from './discovery.ts';
-import type { QuorateOptions } from './quorate-options.ts';
 import type { NodeLogEvent } from './log-messages.ts';
+import { findMisspellings } from './misspellings.ts';
+import type { QuorateOptions } from './quorate-options.ts';
+import { readCookieFile, readSettingFile } from './setting-files.ts';
+import { clean, integerOf, PARSERS, peerListOf, type Refuse } from './setting-values.ts';
 
-type Settings = Partial<QuorateOptions>;
+type Option = keyof QuorateOptions;
+type Variables = ReadonlyMap<string, string>;
 
-/** The parser of each variable, by its name without the prefix `QUORATE_`. */
-const VARIABLES: Readonly<Record<string, (text: string, variable: string) => Settings>> = {
-  LOCAL: (text, variable) => ({ local: flagOf(text, variable) }),
-  POSTGRES: (postgres) => ({ postgres }),
-  REDIS: (text) => ({ redis: listOf(text) }),
-  NAMESPACE: (namespace) => ({ namespace }),
-  NAME: (name) => ({ name }),
-  COOKIE: (cookie) => ({ cookie }),
-  CLUSTER_SIZE: (text, variable) => ({ clusterSize: integerOf(text, variable) }),
-  PEERS: (text) => ({ peers: peersOf(text) }),
-  BOOTSTRAP: (bootstrap) => ({ bootstrap: bootstrap as 'new' | 'join' }),
-  LISTEN: (text, variable) => ({ listen: addressOf(text, variable) }),
-  DATA_DIR: (dataDir) => ({ dataDir }),
-  STORAGE: (storage) => ({ storage: storage as QuorateOptions['storage'] & string }),
+export const MODES = ['local', 'peers', 'postgres', 'redis'] as const;
+export type Mode = (typeof MODES)[number];
+
+const WITH_VARIABLE: readonly Option[] = [
+  ...MODES,
+  ...(['namespace', 'name', 'cookie', 'clusterSize', 'bootstrap', 'listen', 'dataDir', 'storage'] as const),
+];
+const TLS = ['QUORATE_TLS_CERT', 'QUORATE_TLS_KEY', 'QUORATE_TLS_CA'];
+export const VARIABLES: readonly string[] = [...WITH_VARIABLE.map(variableOf), ...TLS];
+
+/** The settings that must have no gap, by mode. */
+const GUARDED: Readonly<Record<Mode, readonly Option[]>> = {
+  local: ['dataDir'],
+  peers: ['dataDir', 'cookie', 'tls'],
+  postgres: ['namespace', 'cookie', 'tls'],
+  redis: ['namespace', 'cookie', 'tls'],
 };
-const TLS = ['CERT', 'KEY', 'CA'] as const;
-const KNOWN: readonly string[] = [...Object.keys(VARIABLES), ...TLS.map((name) => `TLS_${name}`)];
-/**
- * Variables that are not options. `quorate lock` sets the token, and Kubernetes sets the others for a service named
- * `quorate`.
- */
-const SET_BY_OTHERS = /^QUORATE_LOCK_TOKEN$|_SERVICE_(?:HOST|PORT)|_PORT(?:_\d+_|$)/;
 
-const MODES = ['local', 'peers', 'postgres', 'redis'] as const;
-type Mode = (typeof MODES)[number];
+export interface Settings {
+  readonly options: QuorateOptions;
+  readonly warnings: readonly NodeLogEvent[];
+}
 
 /** The deployment modes that the options select explicitly. */
-export function modesIn(options: Settings): Mode[] {
+export function modesIn(options: QuorateOptions): Mode[] {
   return MODES.filter((mode) => options[mode] !== undefined && options[mode] !== false);
 }
 
 /**
  * Returns the options, with the missing ones filled in from the environment.
  *
- * @throws `badarg`, with the name of the variable
+ * @throws `badarg`, with the name of the option or variable
  */
-export function withEnvironment(options: Settings, variables: NodeJS.ProcessEnv): Settings {
+export function readSettings(code: QuorateOptions, environment: NodeJS.ProcessEnv): Settings {
   // A simulated node ignores the environment, so that a test behaves the same on every machine.
-  const environment = options.env === undefined ? variables : {};
-  const given = withoutUndefined(options);
+  const variables = savedVariables(code.env === undefined ? environment : {});
+  const given: QuorateOptions = Object.fromEntries(Object.entries(code).filter((entry) => !isEmpty(...entry)));
   // A mode in code overrides the mode of the environment, except for `local: true`. A fleet that ignored
   // QUORATE_POSTGRES would run every job on every machine, so both are kept and `planDeployment` refuses them.
   const overridden: readonly string[] = modesIn(given).some((mode) => mode !== 'local') ? MODES : [];
-  const found: Settings[] = [];
-  for (const [name, toSettings] of Object.entries(VARIABLES)) {
-    // An overridden variable is not read, because its file may be missing or may be a pipe that was already consumed.
-    if (optionOf(name) in given || overridden.includes(optionOf(name))) continue;
-    const text = readVariable(`QUORATE_${name}`, environment);
-    if (text !== null) found.push(toSettings(text, `QUORATE_${name}`));
-  }
-  return { ...Object.assign({}, ...found), ...('tls' in given ? {} : tlsOf(environment)), ...given };
+  // An overridden variable is not read, because its file may be missing or may be a pipe that was already consumed.
+  const texts = WITH_VARIABLE.filter((option) => !(option in given) && !overridden.includes(option))
+    .map((option) => [option, textOf(variableOf(option), variables)] as const)
+    .filter(([, text]) => text !== undefined);
+  const options: QuorateOptions = Object.fromEntries([
+    ...texts.map(([option, text]) => [option, parseVariable(option, text)] as const),
+    ...Object.entries('tls' in given ? {} : tlsOf(environment, variables)),
+    ...Object.entries(given).map(([option, value]) => [option, parseOption(option as Option, value)] as const),
+  ]);
+  assertNoGap(options, code.env === undefined ? code : withoutUndefined(code), variables);
+  const unknown = findMisspellings(variables, VARIABLES).map(
+    ({ variable, suggestion }) => ({ code: 'unknown_variable', variable, suggestion }) as const,
+  );
+  return { options, warnings: [...unknown, ...explainCookie(given.cookie ?? new Map(texts).get('cookie'))] };
 }
 
-/** Converts a variable name such as `DATA_DIR` to an option name such as `dataDir`. */
-function optionOf(name: string): string {
-  return name.toLowerCase().replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+/** Returns the value of one option's variable. @throws `badarg` */
+export function readSetting<Name extends Option>(
+  option: Name,
+  environment?: NodeJS.ProcessEnv,
+): QuorateOptions[Name] | undefined {
+  return parseVariable(option, textOf(variableOf(option), savedVariables(environment))) as QuorateOptions[Name];
 }
 
-/** Returns a warning for each unknown `QUORATE_` variable, with the most similar known name. */
-export function explainUnknownVariables(environment: NodeJS.ProcessEnv): NodeLogEvent[] {
-  const names = Object.keys(environment).filter((name) => name.startsWith('QUORATE_') && !SET_BY_OTHERS.test(name));
-  return names.flatMap((variable): NodeLogEvent[] => {
-    const name = variable.slice('QUORATE_'.length).replace(/_FILE$/, '');
-    if (KNOWN.includes(name)) return [];
-    const [nearest] = [...KNOWN].sort((one, other) => distance(name, one) - distance(name, other));
-    return [{ code: 'unknown_variable', variable, suggestion: `QUORATE_${nearest}` }];
-  });
+/** Returns the names of the variables that give these options a value, without reading their files. */
+export function variablesSetFor(options: readonly Option[], environment?: NodeJS.ProcessEnv): string[] {
+  const variables = savedVariables(environment);
+  const isSet = (name: string): boolean => clean(variables.get(name) ?? '') !== '';
+  return options.map(variableOf).filter((name) => isSet(name) || isSet(`${name}_FILE`));
 }
 
-/** The Levenshtein distance between two strings. */
-function distance(one: string, other: string): number {
-  let row = Array.from({ length: other.length + 1 }, (_, i) => i);
-  for (const [i, letter] of [...one].entries()) {
-    const next = [i + 1];
-    for (const [j, wanted] of [...other].entries()) {
-      const [above, before, left] = [row[j + 1], row[j], next[j]] as [number, number, number];
-      next.push(Math.min(above + 1, left + 1, before + (letter === wanted ? 0 : 1)));
-    }
-    row = next;
-  }
-  return row[other.length] as number;
-}
-
-/**
- * Returns warnings about the cookie. It is not trimmed or refused, because that would shut out nodes that already use
- * it.
- */
-export function explainCookie(cookie: unknown): NodeLogEvent[] {
-  if (typeof cookie !== 'string') return [];
-  const events: NodeLogEvent[] = [];
-  if (cookie !== cookie.trim()) events.push({ code: 'cookie_has_whitespace' });
-  if (cookie.includes('\uFFFD')) events.push({ code: 'cookie_not_utf8' });
-  return events;
-}
-
-export function tlsOf(environment: NodeJS.ProcessEnv): Pick<Settings, 'tls'> {
-  const [cert, key, ca] = TLS.map((name) => readVariable(`QUORATE_TLS_${name}`, environment)) as (string | null)[];
+export function tlsOf(
+  environment: NodeJS.ProcessEnv,
+  variables: Variables = savedVariables(environment),
+): Pick<QuorateOptions, 'tls'> {
+  // An env file of Docker has one line for each variable, so the line breaks of PEM text are written as \n.
+  const pemOf = (text: string): string => (text.includes('-----BEGIN') ? text.replaceAll('\\n', '\n') : text);
+  const [cert, key, ca] = TLS.map((name) => pemOf(clean(textOf(name, variables) ?? '')));
   if (cert && key && ca) return { tls: { cert, key, ca } };
   if (cert || key || ca) throw nodeError('incomplete_tls_variables', {});
   return {};
 }
 
-/**
- * Returns the value of the variable or the contents of its `_FILE`, or null if neither is set.
- *
- * @throws `badarg`
- */
-export function readVariable(name: string, environment: NodeJS.ProcessEnv): string | null {
-  const text = environment[name] ?? '';
-  const file = environment[`${name}_FILE`] ?? '';
-  if (text !== '' && file !== '') throw nodeError('variable_and_file', { variable: name });
-  if (file === '') return text === '' ? null : text;
+/** Converts an option name such as `dataDir` to a variable name such as `QUORATE_DATA_DIR`. */
+function variableOf(option: Option): string {
+  return `QUORATE_${option.replace(/[A-Z]/g, '_$&').toUpperCase()}`;
+}
+
+/** Returns the value of the variable as it was saved, or the contents of its `_FILE`. @throws `badarg` */
+function textOf(variable: string, variables: Variables): string | undefined {
+  const text = variables.get(variable) ?? '';
+  const file = clean(variables.get(`${variable}_FILE`) ?? '');
+  if (file === '') return clean(text) === '' ? undefined : text;
+  if (clean(text) !== '') throw nodeError('variable_and_file', { variable });
   try {
-    // A user who can write the cookie file can gain access to the cluster.
-    if (name === 'QUORATE_COOKIE' && process.platform !== 'win32' && (statSync(file).mode & 0o022) !== 0)
-      throw new Error(`${file} is writable by other users. Run chmod go-w on it.`);
-    const content = readFileSync(file, 'utf8').trim();
-    // An empty file must not count as unset. The node would start without TLS, or with another cookie.
-    if (!/[^\0]/.test(content)) throw new Error(`${file} is empty`);
-    return content;
+    return variable === 'QUORATE_COOKIE' ? readCookieFile(file) : readSettingFile(file);
   } catch (error) {
-    throw nodeError('variable_file_unusable', { variable: name, why: showFileError(error, file) });
+    throw nodeError('variable_file_unusable', { variable, why: showFileError(error, file) });
   }
 }
 
-function flagOf(text: string, variable: string): boolean {
-  if (['true', '1', 'false', '0'].includes(text)) return text === 'true' || text === '1';
-  throw runtimeError('invalid_variable', { variable, expected: 'true or false', received: text });
+function parseVariable(option: Option, text: string | undefined): unknown {
+  const variable = variableOf(option);
+  const refuse: Refuse = (expected, received) => runtimeError('invalid_variable', { variable, expected, received });
+  return text === undefined ? undefined : PARSERS[option]?.(text, refuse);
 }
 
-function integerOf(text: string, variable: string): number {
-  if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw runtimeError('invalid_variable', { variable, expected: 'a whole number', received: text });
+/** Text in an option has usually come from `process.env`, so it is read like a variable. Other values are kept. */
+export function parseOption(option: Option, value: unknown): unknown {
+  const refuser = (argument: string): Refuse => {
+    return (expected, received) =>
+      runtimeError('invalid_argument', { operation: 'startQuorate', argument, expected, received });
+  };
+  const parse = PARSERS[option];
+  if (parse !== undefined && (typeof value === 'string' || value instanceof URL))
+    return parse(String(value), refuser(option));
+  if (option === 'peers' && Array.isArray(value) && value.every((entry) => typeof entry === 'string'))
+    return peerListOf(value, refuser(option));
+  const { port } = Object(value) as { port?: unknown };
+  if ((option === 'listen' || option === 'health') && typeof port === 'string')
+    return { ...(value as object), port: integerOf(port, refuser(`${option}.port`)) };
+  return value;
 }
 
-/** Parses `dns:...`, `srv:...` or a comma-separated list. */
-export function peersOf(text: string): readonly string[] | Discovery {
-  return /^(?:dns|srv):/.test(text) ? (text as Discovery) : listOf(text);
+function isEmpty(option: string, value: unknown): boolean {
+  if (value === undefined) return true;
+  if (!(MODES as readonly string[]).includes(option)) return isGuarded(option) && isBlank(value);
+  // This is what `(process.env.PEERS ?? '').split(',')` returns for a missing variable.
+  return value === null || [value].flat().every(isBlank);
 }
 
-function listOf(text: string): readonly string[] {
-  return text.split(',').flatMap((one) => one.trim() || []);
+const isGuarded = (option: string): boolean => Object.values<readonly string[]>(GUARDED).flat().includes(option);
+const isBlank = (value: unknown): boolean => typeof value === 'string' && clean(value) === '';
+
+function assertNoGap(options: QuorateOptions, code: QuorateOptions, variables: Variables): void {
+  const misspellings = findMisspellings(variables, VARIABLES).filter(({ isEvident }) => isEvident);
+  const assertSpelled = (names: readonly string[]): void => {
+    const found = misspellings.find(({ suggestion }) => names.includes(suggestion));
+    if (found) throw nodeError('misspelled_variable', { variable: found.variable, expected: found.suggestion });
+  };
+  const [named] = modesIn(options);
+  // With the right spelling, the variable would conflict with `local: true`.
+  if (named === 'local') assertSpelled(MODES.slice(1).map(variableOf));
+  const guarded = GUARDED[named ?? (options.name === undefined ? 'local' : 'peers')];
+  for (const option of [...(named === undefined ? MODES : []), ...guarded]) {
+    if (options[option] !== undefined) continue;
+    const names = option === 'tls' ? TLS : [variableOf(option)];
+    assertSpelled(names);
+    const variable = names.flatMap((name) => [name, `${name}_FILE`]).find((name) => variables.has(name));
+    // `tls: isProduction ? { ... } : undefined` is a choice, because the option is no single variable.
+    const argument = option in code && option !== 'tls' ? option : variable;
+    if (argument !== undefined)
+      throw nodeError(guarded.includes(option) ? 'empty_setting' : 'empty_mode', { argument });
+  }
 }
 
-/** Parses `HOST`, `HOST:PORT` or `:PORT`. An IPv6 address needs brackets if a port follows. */
-function addressOf(text: string, variable: string): NonNullable<QuorateOptions['listen']> {
-  const [, bracketed, plain, port] =
-    /^(?:\[([\da-f:.]+)\]|([^:[\]]*|[\da-f:.]*:[\da-f.]*:[\da-f:.]*))(?::(\d{1,5}))?$/i.exec(text) ?? [];
-  const host = bracketed ?? plain;
-  if (host === undefined || /^[1-9]\d*$/.test(host) || Number(port ?? 0) > 65_535)
-    throw runtimeError('invalid_variable', { variable, expected: 'HOST, HOST:PORT or :PORT', received: text });
-  return { ...(host === '' ? {} : { host }), ...(port === undefined ? {} : { port: Number(port) }) };
+function explainCookie(saved: unknown): NodeLogEvent[] {
+  if (typeof saved !== 'string') return [];
+  const events: NodeLogEvent[] = [];
+  // An Erlang node or `LocalNode.start` takes the same text literally.
+  if (saved !== unwrap(saved)) events.push({ code: 'cookie_has_whitespace' });
+  if (saved.includes('\uFFFD')) events.push({ code: 'cookie_not_utf8' });
+  return events;
 }

@@ -8,6 +8,7 @@ export class Stopping {
   readonly #controller: AbortController = new AbortController();
   readonly #node: LocalNode;
   #endsProgram = false;
+  #isHandedOff = false;
 
   constructor(node: LocalNode) {
     this.#node = node;
@@ -22,11 +23,16 @@ export class Stopping {
     this.#controller.abort();
   }
 
+  /** The node only keeps locks that are in use, so an exit interrupts nothing. */
+  onHandedOff(): void {
+    this.#isHandedOff = true;
+  }
+
   /**
    * Logs that the OS process is exiting while the node runs. A script that simply calls `process.exit` is not reported.
    */
   reportExit(log: Log, isAfterSignal: boolean): void {
-    if (this.#node.isStopping) return;
+    if (this.#node.isStopping || this.#isHandedOff) return;
     if (this.#controller.signal.aborted && this.#node.nodes().length > 0) log({ code: 'handoff_interrupted' });
     else if (isAfterSignal) log({ code: 'shutdown_skipped' });
   }

@@ -27,7 +27,7 @@ import type { ClusterStatus } from '../membership/status.ts';
 import { standInName } from '../bucket/names.ts';
 import { STOPPING } from '../servers/casts.ts';
 import { markInternal } from '../servers/processes.ts';
-import { startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
+import { leave, startClusterRoot, stopClusterRoot, type TreeOptions } from './cluster-tree.ts';
 import { drainLocks } from './coordination.ts';
 import { healthReason, type Blocked, type HealthReason, type Log, type StoreFailureFields } from './log-messages.ts';
 
@@ -125,7 +125,8 @@ export class StoreManager {
     });
   }
 
-  async stop(): Promise<void> {
+  /** Calls `onOnlyLocksLeft` if the store has to keep running for locks that are in use. */
+  async stop(onOnlyLocksLeft: () => void): Promise<void> {
     this.#isStopping = true;
     this.#unsubscribe?.();
     const root = this.#root;
@@ -133,7 +134,11 @@ export class StoreManager {
     if (!this.#node.isStopping) this.#node.spawn(standIn, { name: STOPPING });
     const watchdog = repeat(RETRY_MS, () => this.#killIfStuck());
     try {
-      await drainLocks(this.#node.scheduler);
+      await drainLocks(this.#node.scheduler, async () => {
+        // The OS process may exit as soon as it is told, so the vote is handed over first.
+        await runProcess(this.#node.scheduler, leave).catch(() => this.#log({ code: 'handoff_skipped' }));
+        onOnlyLocksLeft();
+      });
       await runProcess(this.#node.scheduler, (self) => stopClusterRoot(self, root, this.#log));
     } catch (error) {
       // The processes behind these calls are killed if the node is stopped meanwhile, which is not an error.
@@ -195,7 +200,7 @@ export class StoreManager {
   }
 }
 
-function standIn(self: Self): Promise<unknown> {
+export function standIn(self: Self): Promise<unknown> {
   markInternal(self);
   return self.receive(() => false);
 }

@@ -3,8 +3,8 @@
  * attempt ends with an answer, or with a backoff before the next attempt. `proposer.ts` passes replies, time and
  * connection changes to these functions, and states their invariants.
  */
-import { lowWaterAbove, ZERO } from './ballot.ts';
-import { isPurgeable, makeCell } from './change.ts';
+import { lowWaterAbove } from './ballot.ts';
+import { isPurgeable, makeCell, NOTHING_HELD } from './change.ts';
 import { countObservations, decide } from './decide.ts';
 import { countBits, resetAttempt } from './operation.ts';
 import { quorumSize } from './quorum.ts';
@@ -45,7 +45,7 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     proposer.inactiveUntilMs = nowMs + proposer.limits.inactiveMs;
   } else if (nowMs >= proposer.inactiveUntilMs) proposer.inactive = 0;
   operation.attempts += 1;
-  operation.wakeAtMs = nowMs + proposer.limits.attemptMs;
+  operation.wakeAtMs = timeoutOf(proposer, operation, nowMs);
   const prepared = isFirst && operation.kind === 'change' ? takePrepared(proposer, operation.key) : null;
   const b = prepared === null ? nextBallot(proposer, config, operation.attempts) : prepared.next;
   resetAttempt(operation, config, b, nowMs);
@@ -68,6 +68,15 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   const message: RegisterRequest = { kind: 'prepare', epoch: config.epoch, key, ballot: b, fast };
   out.push({ kind: 'send', to: proposer.connected, message });
 }
+
+/**
+ * Returns when a phase times out. An urgent operation waits up to five times as long, because a lease leaves no time to
+ * learn that the disks have become slow. Otherwise: the Accept of a lease renewal times out during a sync that would
+ * have completed it, the retry needs two more syncs behind that one, and the lease ends first. A read of the lease that
+ * times out has the same effect, because it falls back to a Prepare.
+ */
+const timeoutOf = ({ limits: { attemptMs } }: Proposer, { isUrgent, deadlineMs }: Operation, nowMs: number): number =>
+  nowMs + Math.max(attemptMs, isUrgent ? Math.min(5 * attemptMs, 0.9 * (deadlineMs - nowMs)) : 0);
 
 /** Updates the round-trip estimate when a quorum has replied, and limits the wait for the other members. */
 function waitForSlowest(proposer: Proposer, operation: Operation, nowMs: number): void {
@@ -188,15 +197,7 @@ function executeDecision(proposer: Proposer, operation: Operation, nowMs: number
 /** Returns the promises so far, with an equivalent report for each member that replied `taken`. */
 function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): readonly Report[] {
   if (okCount === 0) return promises;
-  const taken: Report = {
-    acceptedAt: b,
-    fast: true,
-    cell: fastCell,
-    chosen: false,
-    acceptedEpoch: b.epoch,
-    lowWaterBefore: ZERO,
-    seen: null,
-  };
+  const taken = { ...NOTHING_HELD, acceptedAt: b, fast: true, cell: fastCell, acceptedEpoch: b.epoch, seen: null };
   return [...promises, ...new Array<Report>(okCount).fill(taken)];
 }
 
@@ -215,7 +216,7 @@ function write(
   operation.unindexedCount = 0;
   operation.cell = cell;
   operation.outcome = outcome;
-  operation.wakeAtMs = nowMs + proposer.limits.attemptMs;
+  operation.wakeAtMs = timeoutOf(proposer, operation, nowMs);
   if (own) {
     operation.offer = { ballot: b, result: outcome.kind === 'ok' ? outcome.result : undefined };
     operation.isExposed = true;

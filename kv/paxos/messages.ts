@@ -42,6 +42,8 @@ export interface Lifetime {
   readonly until: number | null;
   /** A process that lives as long as this incarnation of `node`. It reveals a restart to members that were down. */
   readonly anchor?: Pid;
+  /** Whether `until` was computed from a TTL, and so depends on the writer's clock. It is not stored. */
+  readonly isTtl?: boolean;
 }
 
 /**

@@ -3,7 +3,7 @@
  * accessible only to its owner, and must not be a link or lie behind a link that another user has created.
  */
 import { constants } from 'node:fs';
-import { link, lstat, open, readlink, rm, writeFile } from 'node:fs/promises';
+import { link, lstat, open, readlink, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname, isAbsolute, join, sep } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
 import { realEnv } from '../../runtime/internal.ts';
@@ -42,7 +42,7 @@ export async function readCookieIn(directory: string): Promise<string | null> {
     // Without O_NONBLOCK, a named pipe at that path would block the call indefinitely.
     const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
-      await assertPrivate(path, await file.stat());
+      await keepPrivate(path, file);
       const cookie = (await file.readFile('utf8')).trim();
       if (/[^\0]/.test(cookie)) return cookie;
       throw storageError('cookie_empty', { path });
@@ -55,13 +55,16 @@ export async function readCookieIn(directory: string): Promise<string | null> {
   }
 }
 
-async function assertPrivate(path: string, { mode, uid }: { mode: number; uid: number }): Promise<void> {
+async function keepPrivate(path: string, file: FileHandle): Promise<void> {
   // Windows has neither user ids nor these permission bits.
   if (process.getuid === undefined) return;
+  const { mode, uid } = await file.stat();
   const foreignLink = await findForeignLink(dirname(path), process.getuid());
   if (foreignLink !== null) throw storageError('cookie_behind_link', { path: foreignLink });
   if (uid !== process.getuid()) throw storageError('cookie_of_other_user', { path });
-  if ((mode & 0o077) !== 0) throw storageError('cookie_not_private', { path });
+  // With `fsGroup`, Kubernetes lets the pod's group read and write every file whenever it mounts the volume.
+  if ((mode & 0o077) === 0o060) await file.chmod(0o600);
+  else if ((mode & 0o077) !== 0) throw storageError('cookie_not_private', { path });
 }
 
 /** Finds a link in the path that belongs neither to the user nor to root. */

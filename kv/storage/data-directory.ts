@@ -2,6 +2,7 @@
  * The data directory of a node. One OS process at a time has it open, because two would vote twice.
  *
  *   hard-state      the member's id, its configuration and its vote (hard-state.ts)
+ *   log-marks       how far the logs of the members have been seen to reach (log-marks.ts)
  *   lock-*          the socket of the process that has it open (directory-lock.ts)
  *   cookie          in local mode, the cookie of the processes that share it (cookie-file.ts)
  *   buckets/        the tables (files.ts)
@@ -14,12 +15,12 @@ import { storageError, unusable } from './error-messages.ts';
 import { generationOf, TableFiles } from './files.ts';
 import type { HardState } from './hard-state.ts';
 import { readJson, writeJson } from './json-file.ts';
+import type { LogMark } from './log-marks.ts';
 import { withTimeout } from './timeout.ts';
 
 const HARD_STATE = 'hard-state';
+const LOG_MARKS = 'log-marks';
 const TABLES = 'buckets';
-/** Development versions kept their state in this file. */
-const OLD_HARD_STATE = 'record.json';
 /** Extends the disk timeout while locking, because the previous OS process may still be exiting. */
 const LOCK_POLLS = 10;
 
@@ -57,7 +58,6 @@ export class DataDirectory {
       await this.#directory.sync();
       return readJson(this.#directory, HARD_STATE);
     }
-    if (names.includes(OLD_HARD_STATE)) throw storageError('unsupported_format', { path: this.path });
     if ((await tableFilesIn(this.path, this.#env)).length === 0) return null;
     throw storageError('hard_state_missing', { path: join(this.path, HARD_STATE), command: resetCommand(this.path) });
   }
@@ -69,6 +69,17 @@ export class DataDirectory {
     await writeJson(this.#directory, HARD_STATE, hard);
   }
 
+  /** The list is empty if the file is missing or corrupt. The peers then send their marks. */
+  loadMarks(): Promise<readonly LogMark[]> {
+    return readJson<readonly LogMark[]>(this.#directory, LOG_MARKS).catch(() => []);
+  }
+
+  /** Calls must not overlap. The file is not synced, because that would delay the votes of this node. */
+  async saveMarks(marks: readonly LogMark[]): Promise<void> {
+    await this.assertLocked();
+    await writeJson(this.#directory, LOG_MARKS, marks, false);
+  }
+
   /** Rejects with `state_unusable` if the path no longer leads to the directory that was locked. */
   async assertLocked(): Promise<void> {
     if (this.#lock !== null && !(await this.#lock.isHeld())) throw storageError('directory_gone', { path: this.path });
@@ -77,6 +88,15 @@ export class DataDirectory {
   async close(): Promise<void> {
     await this.#lock?.release();
   }
+}
+
+/**
+ * Identifies a directory on this machine. The result is the same under every path and after a rename, and differs for a
+ * copy. It may change with a reboot.
+ */
+export async function placeOf(path: string): Promise<string> {
+  const { dev, ino } = await io.statExactly(path);
+  return `${dev}:${ino}`;
 }
 
 function directoryAt(path: string, env: Env): Directory {
@@ -110,6 +130,8 @@ export function resetCommand(path: string): string {
 export interface DirectoryContents {
   /** The node that opened it last; null if the hard state is missing or unreadable. */
   readonly node: string | null;
+  /** Whether that node opened it in another place. If the node is still running, it runs on the original. */
+  readonly isRelocated: boolean;
   /** Whether it may hold keys. */
   readonly hasData: boolean;
 }
@@ -126,7 +148,8 @@ export async function inspectDataDirectory(path: string): Promise<DirectoryConte
     const hard = await readJson<HardState>(directory, HARD_STATE).catch(() => null);
     // A node that has never been a member has only empty table files.
     const isUnused = hard?.syncedEpoch === 0 && hard.generation === 1;
-    return { node: hard?.name ?? null, hasData: hasTables && !isUnused };
+    const isRelocated = hard?.place !== undefined && hard.place !== (await placeOf(path));
+    return { node: hard?.name ?? null, isRelocated, hasData: hasTables && !isUnused };
   } catch (error) {
     throw unusable(path, error);
   }
@@ -153,7 +176,7 @@ export async function resetDataDirectories(paths: readonly string[]): Promise<vo
  */
 async function removeState(path: string): Promise<void> {
   const tables = await tableFilesIn(path, realEnv);
-  for (const name of [HARD_STATE, `${HARD_STATE}.new`]) await io.remove(join(path, name));
+  for (const name of [HARD_STATE, LOG_MARKS].flatMap((one) => [one, `${one}.new`])) await io.remove(join(path, name));
   await syncDirectory(path);
   for (const name of tables) await io.remove(join(path, TABLES, name));
   await io.rmdir(join(path, TABLES)).catch(() => undefined);

@@ -1,6 +1,8 @@
 /** The location of the data directory when `dataDir` is not set. */
+import { existsSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { readVariable } from '../../runtime/environment.ts';
 import { storageError } from './error-messages.ts';
 
 /**
@@ -9,8 +11,10 @@ import { storageError } from './error-messages.ts';
  * @throws `state_unusable` if the user has no home directory
  */
 export function userDataDirectory(environment: NodeJS.ProcessEnv = process.env): string {
-  const given = environment['XDG_STATE_HOME'] ?? '';
-  return join(isAbsolute(given) ? given : join(home(), '.local', 'state'), 'quorate');
+  const below = (given: string): string => join(isAbsolute(given) ? given : join(home(), '.local', 'state'), 'quorate');
+  const [literal, given] = [environment['XDG_STATE_HOME'] ?? '', readVariable('XDG_STATE_HOME', environment)];
+  // Version 0.1.0 took the variable literally, and its data stays where it is.
+  return below(literal !== given && existsSync(below(literal)) ? literal : given);
 }
 
 function home(): string {

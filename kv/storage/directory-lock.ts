@@ -5,7 +5,8 @@
  *
  * A contender publishes its own socket and then looks for others, so of two concurrent contenders at least one sees the
  * other. A socket is renamed to its public name only when it is listening, and names are never reused. A socket that
- * refuses connections is therefore permanently dead, and can be removed.
+ * refuses connections is therefore permanently dead, and can be removed. macOS also refuses connections while the
+ * backlog of a paused holder is full, so there the holder's process must have ended as well.
  *
  * On Windows, a socket cannot be a file. There the holder listens on a named pipe, and an empty file stands in for it.
  */
@@ -16,6 +17,7 @@ import { join } from 'node:path';
 import { hasCode } from '../../runtime/index.ts';
 import { io, isFileAt, onAbort, realEnv, sleep } from '../../runtime/internal.ts';
 import { randomId } from '../random-id.ts';
+import { hasRunSince } from './process-age.ts';
 
 const PREFIX = 'lock-';
 /** Only such files are removed, because the application may keep its own files in the directory. */
@@ -64,7 +66,7 @@ export async function lockDirectory(directory: string, holder?: string): Promise
       if (other === null) return lock;
       await lock.release();
     }
-    if (realEnv.now() >= deadline) throw new DirectoryInUse(other.split('-')[1] ?? '');
+    if (realEnv.now() >= deadline) throw new DirectoryInUse(pidIn(other));
     // The delay is random, so that two contenders that saw each other do not collide again.
     await sleep(realEnv, RETRY_MS * (0.5 + realEnv.random()));
   }
@@ -170,6 +172,7 @@ async function findOther(directory: string, own: string | null): Promise<string 
     if (!SOCKET_NAME.test(name) || name === own) continue;
     try {
       if (await atAddress(directory, name, isListening)) return name;
+      if (process.platform === 'darwin' && (await isOwnerRunning(directory, name))) return name;
     } catch (error) {
       if (!hasCode(error, 'ENOENT')) throw error;
       // If the socket still exists, it is /proc that is missing.
@@ -179,6 +182,16 @@ async function findOther(directory: string, own: string | null): Promise<string 
     await remove(join(directory, name));
   }
   return null;
+}
+
+function pidIn(name: string): string {
+  return name.split('-')[1] ?? '';
+}
+
+/** This process is not paused, so a socket of its own that refuses connections is that of a thread that has ended. */
+async function isOwnerRunning(directory: string, name: string): Promise<boolean> {
+  const pid = Number(pidIn(name));
+  return pid !== process.pid && hasRunSince(pid, (await io.stat(join(directory, name))).mtimeMs);
 }
 
 function isListening(path: string): Promise<boolean> {

@@ -89,7 +89,17 @@ export function packEntry(entry: Entry): TermWriter {
 }
 
 export function unpackEntry(bytes: Uint8Array, start: number, end: number): Entry {
+  return readPacked(FieldReader.trusted(bytes, start, end));
+}
+
+/** Like `unpackEntry`, but the value is cut after `VALUE_HEAD_BYTES`. */
+export function unpackWithValueHead(bytes: Uint8Array, start: number, end: number): Entry {
   const reader = FieldReader.trusted(bytes, start, end);
+  reader.cutsValues = true;
+  return readPacked(reader);
+}
+
+function readPacked(reader: FieldReader): Entry {
   const entry = readStoredEntry(reader);
   if (!reader.isAtEnd) entry.seen = readBallot(reader);
   return entry;

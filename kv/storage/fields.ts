@@ -32,10 +32,13 @@ export function malformed(what: string): WireError {
 /** Data that this node wrote is exempt from the limit on the number of atoms. */
 const OWN = { isOwnNode: true, atoms: OWN_ATOMS };
 
+/** How much of each value a key listing can carry. */
+export const VALUE_HEAD_BYTES = 8;
+
 /** Reads fields in sequence. */
 export class FieldReader extends TermReader {
-  /** Whether values are skipped and read as empty strings. This saves copies when the input is only validated. */
-  skipsValues = false;
+  /** Whether only the first `VALUE_HEAD_BYTES` of each value are read, which saves copying the rest. */
+  cutsValues = false;
 
   /** `isOwn` means that the bytes come from this node's threads or disk, not from a peer. */
   constructor(bytes: Uint8Array, isOwn = false) {
@@ -256,12 +259,13 @@ export function assertValueSize(bytes: number): void {
 }
 
 function readValue(reader: FieldReader): string {
-  if (!reader.skipsValues) return readText(reader);
+  if (!reader.cutsValues) return readText(reader);
   const length = readCount(reader);
   assertValueSize(length);
   reader.need(length);
+  const start = reader.position;
   reader.position += length;
-  return '';
+  return readLatin1(reader.bytes, start, start + Math.min(length, VALUE_HEAD_BYTES));
 }
 
 export function writeFencing(writer: ByteWriter, { lock, token }: FencingRecord): void {

@@ -25,6 +25,8 @@ export interface Manifest {
   readonly firstSegment: number;
   readonly lastSegment: number;
   readonly nextTableId: number;
+  /** At least this many changes were synced, including all in the removed segments. Absent until a compaction. */
+  readonly changes?: number;
   readonly checkpoints: readonly { readonly table: number; readonly segment: number }[];
 }
 

@@ -10,6 +10,8 @@ export interface ClusterConfig extends Config {
   readonly storage: StorageKind;
   /** A table of such a bucket is void if it was created before that epoch. */
   readonly destroyed: readonly { readonly bucket: string; readonly epoch: number }[];
+  /** The size to grow to as nodes arrive. A cluster of one would lose its quorum by a vacant vote. */
+  readonly goal?: number;
 }
 
 /** The state of an acceptor in the Paxos instance that decides the next configuration. */
@@ -23,6 +25,8 @@ export interface HardState {
   readonly id: MemberId;
   /** The node that opened the directory last. */
   readonly name: NodeName;
+  /** Where the directory was when that node opened it; see `placeOf`. Absent if it is not a real directory. */
+  readonly place?: string;
   readonly storage: StorageKind;
   /** The newest configuration that is known to be decided. */
   readonly config: ClusterConfig | null;

@@ -22,6 +22,7 @@ export interface JournalOptions {
   readonly env: Env;
   /** Called once, for the first I/O error. Nothing is written or acknowledged after it. */
   readonly onError: (error: unknown) => void;
+  readonly onWatermark: () => void;
   readonly wasteBytesMin?: number | undefined;
 }
 
@@ -58,6 +59,7 @@ export class Journal {
     this.#logBytes = recovered.logBytes;
     this.#log = new WriteAheadLog(options.files, segment, recovered, options.env, {
       onError: (error) => this.#fail(error),
+      onWatermark: options.onWatermark,
       onWritten: (bytes) => {
         this.#logBytes += bytes;
         this.#compactIfDue();
@@ -68,6 +70,10 @@ export class Journal {
   /** The bytes that wait for the disk. */
   get pendingBytes(): number {
     return this.#log.records.size;
+  }
+
+  get syncedChanges(): number {
+    return this.#log.syncedChanges;
   }
 
   takeTableId(): number {
@@ -97,6 +103,7 @@ export class Journal {
     this.#dirty.add(table);
     if (record.kind === 'chosen') return this.#log.hints.record(table.info.id, record);
     this.#log.records.record(table.info.id, record);
+    this.#log.changes += 1;
     this.#log.flushSoon();
   }
 
@@ -157,7 +164,8 @@ export class Journal {
       if (table.checkpoint !== null) checkpoints.push({ table: table.info.id, segment: table.checkpoint.segment });
     }
     if (signal.aborted) return;
-    this.#manifest = { ...before, firstSegment: segment.number, nextTableId: this.#nextTableId, checkpoints };
+    const counts = { nextTableId: this.#nextTableId, changes: this.#log.syncedChanges };
+    this.#manifest = { ...before, ...counts, firstSegment: segment.number, checkpoints };
     await commit(files, this.#manifest);
   }
 }

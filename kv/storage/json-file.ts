@@ -4,20 +4,25 @@ import type { Directory } from '../../runtime/index.ts';
 import { storageError } from './error-messages.ts';
 
 /** The version of all files in a data directory. */
-const FORMAT = 4;
+const FORMAT = 5;
+/** Its files lack only optional fields. A node rewrites the hard state at its start, which shuts out release 0.1.0. */
+const OLDEST_FORMAT = 4;
 
-/** Replaces a JSON file atomically. After a crash, the file has either its old or its new content. */
-export async function writeJson(directory: Directory, name: string, value: unknown): Promise<void> {
+/**
+ * Replaces a JSON file atomically. After a crash, the file has either its old or its new content. Without `isSynced`, a
+ * power loss may corrupt it.
+ */
+export async function writeJson(directory: Directory, name: string, value: unknown, isSynced = true): Promise<void> {
   const body = JSON.stringify({ format: FORMAT, value });
   const file = await directory.create(`${name}.new`);
   try {
     await file.write(Buffer.from(`${checksum(body)}\n${body}`));
-    await file.sync();
+    if (isSynced) await file.sync();
   } finally {
     await file.close();
   }
   await directory.rename(`${name}.new`, name);
-  await directory.sync();
+  if (isSynced) await directory.sync();
 }
 
 /** Rejects with `state_damaged` if the checksum is wrong, and with `state_foreign` if the format is unknown. */
@@ -28,7 +33,7 @@ export async function readJson<T>(directory: Directory, name: string): Promise<T
   const body = text.slice(text.indexOf('\n') + 1);
   if (text !== `${checksum(body)}\n${body}`) throw storageError('file_corrupt', { path });
   const { format, value } = JSON.parse(body) as { format: unknown; value: T };
-  if (format !== FORMAT) throw storageError('unsupported_format', { path });
+  if (format !== FORMAT && format !== OLDEST_FORMAT) throw storageError('unsupported_format', { path });
   return value;
 }
 

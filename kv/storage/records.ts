@@ -28,6 +28,7 @@ const CHOSEN = 5;
 const LOW_WATER = 6;
 const AFTER = 7;
 const END = 8;
+const CHANGES = 9;
 
 export type TableRecord =
   | StoredRecord
@@ -97,6 +98,12 @@ export class RecordWriter {
     writeCount(this.#writer, batches);
   }
 
+  /** The number of changes in the log up to here, including its removed segments. */
+  changes(count: number): void {
+    this.#writer.u8(CHANGES);
+    writeCount(this.#writer, count);
+  }
+
   /** Ends a checkpoint. */
   end(): void {
     this.#writer.u8(END);
@@ -116,6 +123,7 @@ export interface Replay {
   create(info: TableInfo): void;
   record(table: number, record: TableRecord): void;
   after(position: LogPosition): void;
+  changes(count: number): void;
   end(): void;
 }
 
@@ -128,6 +136,7 @@ export function readRecords(content: Uint8Array, replay: Replay): void {
     else if (kind === CREATE)
       replay.create({ id: readCount(reader), bucket: String(reader.term()), createdEpoch: readCount(reader) });
     else if (kind === AFTER) replay.after({ segment: readCount(reader), batches: readCount(reader) });
+    else if (kind === CHANGES) replay.changes(readCount(reader));
     else if (kind === END) replay.end();
     else replay.record(table, readTableRecord(kind, reader));
   }

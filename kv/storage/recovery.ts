@@ -27,6 +27,7 @@ export const NOTHING_RECOVERED: Recovered = {
   dirty: new Set(),
   synced: { segment: 0, batches: 0 },
   lastBatch: null,
+  changes: 0,
 };
 
 /**
@@ -59,6 +60,7 @@ class Recovery implements Replay {
   readonly #dirty: Set<Table> = new Set();
   /** Positions up to which the log is known to have been synced. */
   readonly #synced: LogPosition[] = [];
+  #changes = 0;
   #hasEnded = false;
   #pausedAtMs = 0;
 
@@ -88,6 +90,10 @@ class Recovery implements Replay {
     this.#synced.push(position);
   }
 
+  changes(count: number): void {
+    this.#changes = count;
+  }
+
   end(): void {
     this.#hasEnded = true;
   }
@@ -104,7 +110,7 @@ class Recovery implements Replay {
 
   async readLog(manifest: Manifest, watermarks: readonly LogPosition[]): Promise<Recovered> {
     const batchesIn = new Map<number, number>();
-    let start: LogStart = NOTHING_RECOVERED;
+    let start: Omit<LogStart, 'changes'> = NOTHING_RECOVERED;
     let logBytes = 0;
     for (let segment = manifest.firstSegment; segment <= manifest.lastSegment; segment++) {
       const { end, size, batches, lastBatch } = await this.#read(this.#files.segment(segment));
@@ -120,7 +126,8 @@ class Recovery implements Replay {
     const nextTableId = Math.max(manifest.nextTableId, ...[...this.#tables.keys()].map((id) => id + 1));
     const tables = [...this.#tables.values()].sort((a, b) => a.info.id - b.info.id);
     const { synced, lastBatch } = start;
-    return { synced, lastBatch, manifest: { ...manifest, nextTableId }, tables, logBytes, dirty: this.#dirty };
+    const changes = Math.max(this.#changes, manifest.changes ?? 0);
+    return { synced, lastBatch, changes, manifest: { ...manifest, nextTableId }, tables, logBytes, dirty: this.#dirty };
   }
 
   async #read(name: string): Promise<{ end: End; size: number; batches: number; lastBatch: Uint8Array | null }> {

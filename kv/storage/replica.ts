@@ -7,12 +7,15 @@ import type { Scheduler } from '../../runtime/internal.ts';
 import type { StateError } from '../errors.ts';
 import type { MemberId, NodeName } from '../paxos/messages.ts';
 import { randomId } from '../random-id.ts';
-import { DataDirectory, resetCommand } from './data-directory.ts';
+import { DataDirectory, placeOf, resetCommand } from './data-directory.ts';
 import { storageError, unusable } from './error-messages.ts';
 import type { TableFiles } from './files.ts';
 import { createHardState, withoutTables, type HardState, type StorageKind } from './hard-state.ts';
+import type { LogMark, LogReport } from './log-marks.ts';
 import { Storage } from './storage.ts';
 import { settlesInTime, withTimeout } from './timeout.ts';
+
+const MARKS_SAVE_MS = 1000;
 
 export interface ReplicaOptions {
   readonly name: NodeName;
@@ -22,6 +25,8 @@ export interface ReplicaOptions {
   readonly env: Env;
   /** Other nodes take turns with this one in opening the directory. */
   readonly isLocal?: boolean | undefined;
+  /** Called when `report` has grown, at most ten times a second. */
+  readonly onSynced?: () => void;
 }
 
 /** What a thread remembers when the cluster service on it restarts. */
@@ -54,6 +59,8 @@ export class Replica {
   storage: Storage | null = null;
   /** The hard state that was last saved. */
   saved: HardState;
+  /** The marks of the members' logs. `keepMarks` saves them. */
+  marks: readonly LogMark[] = [];
   readonly #options: ReplicaOptions;
   readonly #slot: Slot;
   readonly #directory: DataDirectory | null;
@@ -62,6 +69,11 @@ export class Replica {
   #opening: Promise<unknown> = Promise.resolve();
   /** Identifies the newest call of `openTables`. */
   #attempt = 0;
+  #report: LogReport | null = null;
+  #savedMarks: readonly LogMark[] = [];
+  #marksDueMs = 0;
+  /** The write of the marks that is in progress. It never rejects. */
+  #savingMarks: Promise<void> | null = null;
 
   /** Locks the directory and loads the hard state. Rejects with a `StateError`. */
   static async open(at: Scheduler, options: ReplicaOptions): Promise<Replica> {
@@ -73,9 +85,15 @@ export class Replica {
       await withTimeout(slot.closed, env);
       if (dataDir !== null) directory = await DataDirectory.open(dataDir, env, isLocal ? name : undefined);
       const found = directory === null ? slot.hard : await withTimeout(directory.load(), env);
-      const hard = hardStateAtStart(found, options);
+      let hard = hardStateAtStart(found, options);
+      const place =
+        dataDir === null || env.directory !== undefined ? undefined : await withTimeout(placeOf(dataDir), env);
+      if (place !== undefined && place !== hard.place) hard = { ...hard, place };
       if (directory !== null && hard !== found) await withTimeout(directory.save(hard), env);
-      return (slot.open = new Replica(options, slot, directory, hard));
+      const replica = new Replica(options, slot, directory, hard);
+      if (directory !== null && found !== null && !isLocal)
+        replica.marks = replica.#savedMarks = await withTimeout(directory.loadMarks(), env);
+      return (slot.open = replica);
     } catch (error) {
       if (directory !== null) await settlesInTime(directory.close(), env, 1);
       throw unusable(dataDir ?? 'memory', error);
@@ -88,6 +106,36 @@ export class Replica {
     this.#directory = directory;
     this.saved = hard;
     if (directory === null) slot.hard = hard;
+  }
+
+  /**
+   * The length of the log that belongs to the saved hard state. It is null until that log has been opened, and if no
+   * other member could make up for a loss.
+   */
+  get report(): LogReport | null {
+    const [known, { generation, syncedEpoch, config }] = [this.#report, this.saved];
+    if (known?.generation !== generation || config?.members.length === 1) return null;
+    // The log of an unfinished state transfer may start over within its generation.
+    const synced = syncedEpoch === 0 ? 0 : (this.storage?.syncedChanges ?? 0);
+    if (synced > known.changes) this.#report = { ...known, changes: synced };
+    return this.#report;
+  }
+
+  /** Saves the marks in the background, at intervals and when the replica is closed. */
+  keepMarks(marks: readonly LogMark[]): void {
+    this.marks = marks;
+    const nowMs = this.#options.env.now();
+    if (nowMs < this.#marksDueMs || this.#savingMarks !== null || marks === this.#savedMarks) return;
+    this.#marksDueMs = nowMs + MARKS_SAVE_MS;
+    this.#savingMarks = this.#saveMarks().then(() => void (this.#savingMarks = null));
+  }
+
+  /** A failure is left to the log to report, because no vote depends on the marks. */
+  async #saveMarks(): Promise<void> {
+    const { marks } = this;
+    if (marks === this.#savedMarks || marks.length === 0) return;
+    this.#savedMarks = marks;
+    await this.#directory?.saveMarks(marks).catch(() => undefined);
   }
 
   /** Rejects with `state_unusable`. */
@@ -109,16 +157,19 @@ export class Replica {
     this.closeTables();
     const attempt = this.#attempt;
     const { id, name, generation, syncedEpoch } = this.saved;
-    const options = { me: { id, name }, env: this.#options.env, onProgress };
+    const { env, onSynced } = this.#options;
+    const options = { me: { id, name }, env, onProgress, onSynced };
     const opening = this.#opening.then(async () => {
       if (attempt !== this.#attempt) return false;
       const files = this.#files(generation);
       const all = { ...options, onError: (error: unknown) => onError(this.#explain(error)) };
       const isEmpty = files === null || syncedEpoch === 0;
       const storage = await (isEmpty ? Storage.create({ ...all, files }) : Storage.recover({ ...all, files }));
-      if (attempt === this.#attempt) this.storage = storage;
-      else await storage.close();
-      return attempt === this.#attempt;
+      if (attempt !== this.#attempt) return storage.close().then(() => false);
+      this.storage = storage;
+      if (storage.isDurable && (this.#report?.generation !== generation || this.#report.id !== id))
+        this.#report = { id, run: randomId(env, 8), generation, found: storage.foundChanges, changes: 0 };
+      return true;
     });
     this.#opening = opening.catch(() => undefined);
     return opening.catch((error: unknown) => attempt === this.#attempt && Promise.reject(this.#explain(error)));
@@ -146,7 +197,8 @@ export class Replica {
   close(): void {
     this.closeTables();
     if (this.#slot.open === this) this.#slot.open = null;
-    this.#slot.closed = Promise.all([this.#saving, this.#opening])
+    const marksSaved = Promise.resolve(this.#savingMarks).then(() => this.#saveMarks());
+    this.#slot.closed = Promise.all([this.#saving, this.#opening, marksSaved])
       .then(() => this.#directory?.close())
       .catch(() => undefined);
   }

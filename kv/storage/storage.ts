@@ -33,6 +33,8 @@ export interface StorageOptions {
   /** Called once if the storage fails. It has stopped voting by then, and must be closed. */
   readonly onError: (error: unknown) => void;
   readonly onProgress?: () => void;
+  /** Called shortly after changes have been synced, at most ten times a second. */
+  readonly onSynced?: (() => void) | undefined;
   /** For tests: the least amount of obsolete data that starts a compaction. */
   readonly wasteBytesMin?: number;
 }
@@ -40,6 +42,10 @@ export interface StorageOptions {
 export class Storage {
   /** Every changed key is added to each of these, for the nodes that are copying the tables (PROTOCOL.md, 7.9). */
   readonly trackers: Set<Changes> = new Set();
+  /** While a snapshot is in this set, the member accepts no values (PROTOCOL.md, 12). */
+  readonly holds: Set<object> = new Set();
+  /** The number of changes that the log held when it was opened. */
+  foundChanges = 0;
   readonly #options: StorageOptions;
   readonly #tables: Map<string, Table> = new Map();
   #journal: Journal | null = null;
@@ -64,9 +70,11 @@ export class Storage {
   }
 
   async #open(recovered: Recovered): Promise<this> {
-    const { files, env, wasteBytesMin } = this.#options;
+    const { files, env, wasteBytesMin, onSynced: onWatermark = () => undefined } = this.#options;
     if (files === null) return this;
-    this.#journal = await Journal.open({ files, env, wasteBytesMin, onError: (error) => this.fail(error) }, recovered);
+    const onError = (error: unknown): void => this.fail(error);
+    this.#journal = await Journal.open({ files, env, wasteBytesMin, onError, onWatermark }, recovered);
+    this.foundChanges = recovered.changes;
     for (const table of recovered.tables) {
       // A bucket that was destroyed and used again has two tables until the next compaction.
       this.#destroy(table.info.bucket);
@@ -88,8 +96,16 @@ export class Storage {
     return this.#journal?.pendingBytes ?? 0;
   }
 
+  get syncedChanges(): number {
+    return this.#journal?.syncedChanges ?? 0;
+  }
+
   get isOverloaded(): boolean {
     return this.pendingBytes > PENDING_BYTES_MAX;
+  }
+
+  get isAccepting(): boolean {
+    return this.holds.size === 0 && !this.isOverloaded;
   }
 
   get tables(): ReadonlyMap<string, Table> {

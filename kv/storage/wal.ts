@@ -23,6 +23,8 @@ export interface LogStart {
    * reboot. So it is written again.
    */
   readonly lastBatch: Uint8Array | null;
+  /** The number of changes that the log has ever held, including those in `lastBatch`. */
+  readonly changes: number;
 }
 
 export interface Segment {
@@ -32,6 +34,8 @@ export interface Segment {
 
 export interface LogEvents {
   onWritten(bytes: number): void;
+  /** The durable watermark has moved. */
+  onWatermark(): void;
   onError(error: unknown): void;
 }
 
@@ -40,6 +44,10 @@ export class WriteAheadLog {
   readonly records: RecordWriter = new RecordWriter();
   /** Records that may be lost. They go with the next batch and never cause one. */
   readonly hints: RecordWriter = new RecordWriter();
+  /** The number of changes so far, which the writer of `records` increases. */
+  changes: number;
+  /** How many of them are known to be durable. */
+  syncedChanges: number;
   readonly #files: TableFiles;
   readonly #env: Env;
   readonly #events: LogEvents;
@@ -62,6 +70,8 @@ export class WriteAheadLog {
     this.#watermark = files.watermark(start.synced);
     this.#env = env;
     this.#events = events;
+    this.changes = start.changes;
+    this.syncedChanges = start.lastBatch === null ? start.changes : 0;
     if (start.lastBatch === null) return;
     this.records.batch(start.lastBatch);
     this.flushSoon();
@@ -136,12 +146,15 @@ export class WriteAheadLog {
     const index = this.#synced.segment === number ? this.#synced.batches : 0;
     this.records.batch(this.hints.take());
     if (index === 0) this.records.after(this.#synced);
+    const { changes } = this;
+    this.records.changes(changes);
     const frame = frameOf(this.#files.segment(number), index, this.records.take());
     const written = file.write(frame).then(() => file.sync());
     // A hanging disk fails the log, but `close` still waits for the write, so that it cannot overlap with a recovery.
     withTimeout(written, this.#env, Math.floor(frame.length / BYTES_PER_POLL)).catch(this.#fail);
     await written;
     this.#synced = { segment: number, batches: index + 1 };
+    this.syncedChanges = changes;
     this.#watermarkTimer ??= this.#env.setTimer(WATERMARK_MS, () => this.#enqueue(() => this.#moveWatermark()), true);
     this.#events.onWritten(frame.length);
   }
@@ -157,5 +170,6 @@ export class WriteAheadLog {
     const name = this.#files.watermark(this.#synced);
     if (name !== this.#watermark) await withTimeout(this.#files.directory.rename(this.#watermark, name), this.#env);
     this.#watermark = name;
+    this.#events.onWatermark();
   }
 }

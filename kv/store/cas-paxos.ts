@@ -6,6 +6,8 @@
  * - A function cannot be sent to another thread. So on any other thread it runs locally, on a cached or freshly read
  *   cell, and the result is written with a compare-and-swap. If the cell has changed, the proposer returns the current
  *   cell and the function runs again.
+ *
+ * On both paths, changes that wait for the same key share one write (combine.ts).
  */
 import { isAsyncFunction } from 'node:util/types';
 import { runningScheduler, type Scheduler } from '../../runtime/internal.ts';
@@ -16,13 +18,14 @@ import {
   asyncChangeError,
   fencedResult,
   type Applied,
+  type Apply,
   type ChangeFunction,
 } from '../bucket/operations/apply-change.ts';
 import { isBucketRunning } from '../bucket/client.ts';
 import { localBucket } from '../bucket/context.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, stopped, StoreError } from '../errors.ts';
-import { unwrapChecked, decodeValue, encodeKey } from '../key.ts';
+import { unwrapChecked, decodeValue, encodeKey, valueBytes } from '../key.ts';
 import { writeOptions, type RegisterOptions, type WriteOptions } from '../bucket/operations/kv-options.ts';
 import { liveCell, withLifetime } from '../bucket/operations/lifetime.ts';
 import { newestChange, type Expected, type Written } from '../paxos/change.ts';
@@ -31,6 +34,9 @@ import { plainStyle, type Done } from '../bucket/operations/results.ts';
 import { traceOperation, runOnLocalProposer, runRequest } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
 import { pause } from '../waiting.ts';
+import { admit, type Call } from './capacity.ts';
+import { combine } from './combine.ts';
+import { closedGate } from '../calls/output-gate.ts';
 import { ThreadCache } from './thread-cache.ts';
 import { KeyTurn } from '../calls/key-queue.ts';
 
@@ -78,7 +84,9 @@ async function changeQuery<T = unknown, R = T | null>(
   options: WriteOptions = {},
 ): Promise<R> {
   if (typeof query !== 'function') throw refused('query must be a function of the new value');
-  const { value } = await changeRegister('CASPaxos.changeQuery', key, change as ChangeFunction, options);
+  const { value } = await admit((call) =>
+    changeRegister('CASPaxos.changeQuery', key, change as ChangeFunction, options, call),
+  );
   const own = decodeValue(value) as T | null;
   try {
     return query(own);
@@ -107,6 +115,7 @@ export async function changeRegister(
   key: unknown,
   change: ChangeFunction,
   options: WriteOptions,
+  call: Call,
 ): Promise<Changed> {
   const read = writeOptions(operation, options);
   const { bucket, guard } = read;
@@ -119,13 +128,22 @@ export async function changeRegister(
   // An async function is refused without calling it. Otherwise its body would keep running after the refusal.
   if (isAsyncFunction(change)) throw asyncChangeError();
   const encoded = unwrapChecked(operation, encodeKey(key));
+  call.holds(encoded.length);
   return await traceOperation(bucket, 'change', key, () =>
     withLifetime(read, options, ({ lifetime, timeoutMs }) => {
       const at = runningScheduler();
       if (at === null) return refuseNoNode();
       const deadline = at.env.now() + timeoutMs;
-      const target: Target = { bucket, key: encoded, lifetime: lifetime ?? 'kept', guard, deadline };
-      return (localBucket(at, bucket) === undefined ? changeBySwaps : changeInProposer)(at, target, change, options);
+      const target: Target = { bucket, key: encoded, lifetime: lifetime ?? 'kept', guard, deadline, call };
+      const apply: Apply = (cell) => applyChange(change, cell);
+      const write = (fn: Apply): Promise<Applied> =>
+        (localBucket(at, bucket) === undefined ? changeBySwaps : changeInProposer)(at, target, fn, options);
+      if (lifetime !== null || guard !== null || options.signal !== undefined) return write(apply);
+      const refusal = (): Error | null => (isBucketRunning(at, bucket) ? null : stopped(bucket, 'not-applied'));
+      const join = (): Promise<Applied> =>
+        combine(at, `${timeoutMs} ${options.noQuorum ?? ''} ${bucket}\0${encoded}`, apply, { write, refusal });
+      // A change that another caller writes would otherwise bypass its own gate.
+      return closedGate()?.then(join) ?? join();
     }).then(unlessFailed),
   );
 }
@@ -146,17 +164,18 @@ interface Target {
   readonly lifetime: Lifetime | null | 'kept';
   readonly guard: FencingRecord | null;
   readonly deadline: number;
+  readonly call: Call;
 }
 
 /** Runs the change function inside the proposer's step. */
 async function changeInProposer(
   at: Scheduler,
   target: Target,
-  change: ChangeFunction,
+  change: Apply,
   options: RegisterOptions,
 ): Promise<Applied> {
   const { bucket, key, lifetime, guard, deadline } = target;
-  const timeoutMs = deadline - at.env.now();
+  const timeoutMs = timeLeft(at, bucket, deadline);
   const request = { kind: 'change', key, change: changeOf(change, lifetime, guard), timeoutMs } as const;
   // The proposer may have restarted on another thread.
   return (
@@ -170,8 +189,8 @@ async function changeInProposer(
  */
 async function changeBySwaps(
   at: Scheduler,
-  { bucket, key, lifetime, guard, deadline }: Target,
-  change: ChangeFunction,
+  { bucket, key, lifetime, guard, deadline, call }: Target,
+  change: Apply,
   options: RegisterOptions,
 ): Promise<Applied> {
   const leftMs = (): number => timeLeft(at, bucket, deadline);
@@ -186,12 +205,14 @@ async function changeBySwaps(
         cells.set(at, bucket, key, cell);
         isFresh = true;
       }
-      const applied = applyChange(change, cell);
+      const applied = change(cell);
       if (applied.kind !== 'write') {
         if (isFresh) return applied;
         cell = undefined; // The cached cell may be stale, and a result without a write must come from a current read.
         continue;
       }
+      const refusal = call.attempts(valueBytes(cell) + valueBytes(applied));
+      if (refusal !== null) return refusal;
       if (!turn.take()) {
         if (!(await turn.wait(leftMs(), options.signal))) throw missedTurnError(bucket, options);
         if (!isBucketRunning(at, bucket)) throw stopped(bucket, 'not-applied');

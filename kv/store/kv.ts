@@ -7,14 +7,12 @@
 import { AsyncResource } from 'node:async_hooks';
 import { ForcedWrite, NO_WRITE, type ChangeFunction } from '../bucket/operations/apply-change.ts';
 import { changeRegister } from './cas-paxos.ts';
-import { PaxosKV } from './paxos-kv.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { fenced, type UnderLock } from '../bucket/operations/holding.ts';
 import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
 import {
   holdingOptions,
   readScanOptions,
-  registerOptions,
   writeOptions,
   type RegisterOptions,
   type ScanOptions,
@@ -25,7 +23,10 @@ import type { Written } from '../paxos/change.ts';
 import type { FencingRecord } from '../paxos/messages.ts';
 import { plainStyle, type Done, type ResultStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
-import { equalTerms } from '../../runtime/internal.ts';
+import { admit, admitIterator } from './capacity.ts';
+import { fenceKey } from './fence.ts';
+import { abortWith, currentEnv, equalTerms, interruptible, runningScheduler } from '../../runtime/internal.ts';
+import { scanPages, type Listed, type Listing } from './scan.ts';
 import { watch } from './watch/watch.ts';
 
 /** A key and its value, as `kv.list` yields them. */
@@ -46,12 +47,26 @@ const LIST_READS_MAX = 32;
  *
  * The read is linearizable: it sees every write that was acknowledged before the call. It rejects with `no_quorum` or
  * `timeout` if a majority of the voters cannot be reached.
+ *
+ * With `holding`, the key is fenced first, so no earlier holder of that lock can change the value after this read.
  */
-async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Promise<T | null> {
-  const { bucket, timeoutMs } = registerOptions('kv.get', options);
-  const request = { kind: 'get', key: unwrapChecked('kv.get', encodeKey(key)), timeoutMs } as const;
-  const cell = await runRequest(bucket, request, options, liveCell);
-  return cell === null ? null : (decodeValue(cell.value) as T);
+function get<T = unknown>(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<T | null> {
+  return admit(async (call) => {
+    const { bucket, timeoutMs } = holdingOptions('kv.get', options);
+    const encoded = unwrapChecked('kv.get', encodeKey(key));
+    call.holds(encoded.length);
+    const { holding } = options;
+    const leftMs = holding === undefined ? timeoutMs : timeoutMs - (await timed(fenceKey(holding, key, options)));
+    const cell = await runRequest(bucket, { kind: 'get', key: encoded, timeoutMs: leftMs }, options, liveCell);
+    return cell === null ? null : (decodeValue(cell.value) as T);
+  });
+}
+
+async function timed(work: Promise<void>): Promise<number> {
+  const env = currentEnv();
+  const startedMs = env.now();
+  await work;
+  return env.now() - startedMs;
 }
 
 /**
@@ -66,18 +81,26 @@ async function get<T = unknown>(key: unknown, options: RegisterOptions = {}): Pr
  * After a rejection with `no_quorum` or `timeout`, nothing was written. After `unknown`, the write may still take
  * effect. A key that was created by `PaxosKV.put` cannot be changed (`write_once`).
  */
-async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
+function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promise<T> {
   const operation = 'kv.set';
-  const read = writeOptions(operation, options);
-  if (value === undefined) throw new StoreError('invalid_value', 'not-applied', `${operation}: the value is undefined`);
-  const stored = value === null ? null : unwrapChecked(operation, encodeValue(value));
-  const encoded = unwrapChecked(operation, encodeKey(key));
-  const { bucket, guard } = read;
-  await withLifetime(read, options, ({ lifetime, timeoutMs }) => {
-    const write = { kind: 'write', value: stored, lifetime: lifetime ?? 'kept', expected: 'any', guard } as const;
-    return runRequest(bucket, { ...write, key: encoded, timeoutMs }, options, writeStyle(guard));
+  return admit(async (call) => {
+    const read = writeOptions(operation, options);
+    if (value === undefined) throw undefinedValue(operation);
+    const stored = value === null ? null : unwrapChecked(operation, encodeValue(value));
+    const encoded = unwrapChecked(operation, encodeKey(key));
+    call.holds(encoded.length + (stored?.length ?? 0));
+    const { bucket, guard } = read;
+    await withLifetime(read, options, ({ lifetime, timeoutMs }) => {
+      const write = { kind: 'write', value: stored, lifetime: lifetime ?? 'kept', expected: 'any', guard } as const;
+      return runRequest(bucket, { ...write, key: encoded, timeoutMs }, options, writeStyle(guard));
+    });
+    return value;
   });
-  return value;
+}
+
+function undefinedValue(operation: string): StoreError {
+  const message = `${operation}: the value is undefined; pass null to delete the key`;
+  return new StoreError('invalid_value', 'not-applied', message);
 }
 
 /**
@@ -94,9 +117,11 @@ async function set<T>(key: unknown, value: T, options: WriteOptions = {}): Promi
  */
 function update<T = unknown>(key: unknown, fn: (value: T | null) => T, options?: WriteOptions): Promise<T>;
 function update<T = unknown>(key: unknown, fn: ChangeFunction<T>, options?: WriteOptions): Promise<T | null>;
-async function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
-  const { value } = await changeRegister('kv.update', key, fn as ChangeFunction, options);
-  return decodeValue(value) as T | null;
+function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOptions = {}): Promise<T | null> {
+  return admit(async (call) => {
+    const { value } = await changeRegister('kv.update', key, fn as ChangeFunction, options, call);
+    return decodeValue(value) as T | null;
+  });
 }
 
 /**
@@ -110,23 +135,28 @@ async function update<T>(key: unknown, fn: ChangeFunction<T>, options: WriteOpti
  * The comparison cannot detect a value that changed and then changed back. If that matters, include a counter in the
  * value. Failures are the same as for `set`.
  */
-async function compareAndSet(
-  key: unknown,
-  expected: unknown,
-  value: unknown,
-  options: WriteOptions = {},
-): Promise<boolean> {
+function compareAndSet(key: unknown, expected: unknown, value: unknown, options: WriteOptions = {}): Promise<boolean> {
   const operation = 'kv.compareAndSet';
-  // A stored value is never undefined, so the comparison could never succeed. A missing key is null.
-  if (expected === undefined)
-    throw new StoreError('invalid_value', 'not-applied', `${operation}: expected is undefined`);
-  // Copy both values, because the caller may mutate them while the operation is in flight.
-  const [before, after] = [expected, value].map(
-    (one) => one && decodeValue(unwrapChecked(operation, encodeValue(one))),
-  );
-  const fn: ChangeFunction = (present) => (equalTerms(present, before) ? new ForcedWrite(after) : NO_WRITE);
-  const changed = await changeRegister(operation, key, fn, options);
-  return changed.kind === 'write' || equalTerms(decodeValue(changed.value), before);
+  return admit(async (call) => {
+    // A stored value is never undefined, so the comparison could never succeed.
+    if (expected === undefined)
+      throw new StoreError(
+        'invalid_value',
+        'not-applied',
+        `${operation}: expected is undefined; a missing key is null`,
+      );
+    if (value === undefined) throw undefinedValue(operation);
+    // Encode both values now, because the caller may mutate them while the operation is in flight.
+    const [before, after] = [expected, value].map((one) => unwrapChecked(operation, encodeValue(one))) as [
+      string,
+      string,
+    ];
+    call.holds(before.length + after.length);
+    const fn: ChangeFunction = (present) =>
+      equalTerms(present, decodeValue(before)) ? new ForcedWrite(decodeValue(after)) : NO_WRITE;
+    const changed = await changeRegister(operation, key, fn, options, call);
+    return changed.kind === 'write' || equalTerms(decodeValue(changed.value), decodeValue(before));
+  });
 }
 
 /**
@@ -136,11 +166,14 @@ async function compareAndSet(
  * await kv.delete('session');
  * ```
  */
-async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<boolean> {
-  const { bucket, timeoutMs, guard } = holdingOptions('kv.delete', options);
-  const write = { kind: 'write', value: null, lifetime: null, expected: 'any', guard } as const;
-  const request = { ...write, key: unwrapChecked('kv.delete', encodeKey(key)), timeoutMs };
-  return runRequest(bucket, request, options, writeStyle(guard));
+function remove(key: unknown, options: RegisterOptions & UnderLock = {}): Promise<boolean> {
+  return admit((call) => {
+    const { bucket, timeoutMs, guard } = holdingOptions('kv.delete', options);
+    const write = { kind: 'write', value: null, lifetime: null, expected: 'any', guard } as const;
+    const request = { ...write, key: unwrapChecked('kv.delete', encodeKey(key)), timeoutMs };
+    call.holds(request.key.length);
+    return runRequest(bucket, request, options, writeStyle(guard));
+  });
 }
 
 /**
@@ -154,66 +187,71 @@ async function remove(key: unknown, options: RegisterOptions & UnderLock = {}): 
  * After `touch` returns true, the previous lifetimes can no longer delete the key, even if one had just ended. Failures
  * are the same as for `set`.
  */
-async function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
-  const read = writeOptions('kv.touch', options);
-  const { bucket, guard } = read;
-  const encoded = unwrapChecked('kv.touch', encodeKey(key));
-  return withLifetime(read, options, (given) =>
-    runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writeStyle(guard)),
-  );
+function touch(key: unknown, options: WriteOptions = {}): Promise<boolean> {
+  return admit((call) => {
+    const read = writeOptions('kv.touch', options);
+    const { bucket, guard } = read;
+    const encoded = unwrapChecked('kv.touch', encodeKey(key));
+    call.holds(encoded.length);
+    return withLifetime(read, options, (given) =>
+      runRequest(bucket, { kind: 'touch', key: encoded, guard, ...given }, options, writeStyle(guard)),
+    );
+  });
 }
 
 /**
- * Iterates over the keys of a bucket and their values, in no particular order. `prefix` is the beginning of a string
- * key, or the first elements of an array or tuple key.
+ * Iterates over the keys of a bucket and their values, in key order. `prefix` is the beginning of a string key, or the
+ * first elements of an array or tuple key. The keys are fetched page by page, so the bucket may have any size.
  *
  * ```ts
- * for await (const { key, value } of kv.list({ prefix: 'session:', limit: 100 })) console.log(key, value);
+ * const page = kv.list({ prefix: 'user:', after: 'user:ada', limit: 100 });
+ * for await (const { key, value } of page) console.log(key, value);
  * ```
+ *
+ * Numbers come first, followed by dates, strings, arrays, tuples and all other keys. Strings are ordered by their UTF-8
+ * bytes, and arrays and tuples element by element.
  *
  * Each value is read as by `get`, but the listing is not a snapshot. A key that exists during the whole iteration
  * appears exactly once, and a key that is created or deleted meanwhile may or may not appear. The iteration throws
  * `no_quorum` or `timeout` if a majority of the voters cannot be reached.
  */
 function list<T = unknown>(options: ScanOptions = {}): AsyncGenerator<KvEntry<T>, void> {
-  const { bucket, limit } = unwrapChecked('kv.list', readScanOptions(options));
-  const { signal } = options;
-  // The scan has no limit, because keys that are deleted before they are read must not count.
-  const keys = PaxosKV.scan({ ...options, limit: Infinity });
-  // The scan uses the node of this call. The reads must use the same node, wherever the iterator is consumed.
-  const read = AsyncResource.bind(async (key: unknown) => ({
-    key,
-    value: await get<T>(key, signal === undefined ? { bucket } : { bucket, signal }),
-  }));
-  return readEntries(keys, read, limit, signal);
+  const listing = { ...unwrapChecked('kv.list', readScanOptions(options)), valueBytes: Infinity };
+  return admitIterator(() => {
+    const ended = new AbortController();
+    // The listing uses the node of this call, wherever the iterator is consumed.
+    const scope = new AsyncResource('quorate.list');
+    return interruptible(readEntries<T>(scope, listing, options.signal, ended), () => ended.abort());
+  });
 }
 
 async function* readEntries<T>(
-  keys: AsyncIterator<unknown>,
-  read: (key: unknown) => Promise<KvEntry<T | null>>,
-  limit: number,
+  scope: AsyncResource,
+  listing: Listing,
   signal: AbortSignal | undefined,
+  ended: AbortController,
 ): AsyncGenerator<KvEntry<T>, void> {
-  for (let left = limit; left > 0;) {
-    const batch = await take(keys, Math.min(left, LIST_READS_MAX));
-    if (batch.length === 0) return;
-    for (const { key, value } of await Promise.all(batch.map((one) => read(one)))) {
-      if (signal?.aborted === true) throw aborted('not-applied');
-      if (value === null) continue;
-      left -= 1;
-      yield { key, value };
+  const options = { bucket: listing.bucket, signal: ended.signal };
+  const read = async ({ key, stored }: Listed): Promise<KvEntry<T | null>> => ({
+    key,
+    value: stored === null ? await get<T>(key, options) : (decodeValue(stored) as T),
+  });
+  const readBatch = (batch: readonly Listed[]): Promise<KvEntry<T | null>[]> => {
+    const unlisten = abortWith(signal, ended);
+    return Promise.all(batch.map(read)).finally(unlisten);
+  };
+  let left = listing.limit;
+  for await (const page of scanPages(scope.runInAsyncScope(runningScheduler), listing, signal, ended))
+    while (page.length > 0) {
+      const batch = page.splice(0, Math.min(left, LIST_READS_MAX));
+      for (const { key, value } of await scope.runInAsyncScope(() => admit(() => readBatch(batch)))) {
+        if (signal?.aborted === true) throw aborted('not-applied');
+        // A key that was deleted before its read does not count toward the limit.
+        if (value === null) continue;
+        yield { key, value };
+        if (--left === 0) return;
+      }
     }
-  }
-}
-
-async function take(keys: AsyncIterator<unknown>, count: number): Promise<unknown[]> {
-  const taken: unknown[] = [];
-  while (taken.length < count) {
-    const next = await keys.next();
-    if (next.done === true) break;
-    taken.push(next.value);
-  }
-  return taken;
 }
 
 /** Converts the outcome of a write to whether it was applied. The value may have been overwritten since. */

@@ -1,9 +1,9 @@
 /** `PaxosKV`: write-once keys with tagged results, and key listings. */
-import { currentEnv, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
-import { isAtom, type Atom, type Pid } from '../../runtime/index.ts';
-import { streamKeys, type ListingCaller } from '../bucket/list-keys.ts';
+import { currentEnv, interruptible, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
+import { hasCode, isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
+import { admit, admitIterator, READER_BYTES, type Call } from './capacity.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lockLostError } from '../bucket/operations/holding.ts';
 import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
@@ -22,10 +22,18 @@ import {
 } from '../bucket/operations/kv-options.ts';
 import { withLifetime } from '../bucket/operations/lifetime.ts';
 import { asFailed, found, NOT_FOUND, toFailed } from '../bucket/operations/results.ts';
-import type { Done, Found, GetResult, KeysResult, PutResult, ResultStyle } from '../bucket/operations/results.ts';
+import type {
+  Done,
+  Failed,
+  Found,
+  GetResult,
+  KeysResult,
+  PutResult,
+  ResultStyle,
+} from '../bucket/operations/results.ts';
 import { traceOperation, withErrorStyle, refuseUnanswered, runRequest } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
-import { isVersionsKey } from './versions.ts';
+import { listedPages, scanPages, type Listing } from './scan.ts';
 import { within } from '../waiting.ts';
 import { waitForBucket } from '../bucket/operations/wait-for-bucket.ts';
 import { watch } from './watch/watch.ts';
@@ -62,6 +70,7 @@ async function putWith<T>(key: Key, value: string, options: PutOptions): Promise
  * - `unknown`: the timeout expired or a node failed after the value was sent, so it may still be chosen.
  * - `invalid_value`: the key, the value or an option is invalid. A key and a value may each have up to 1 MiB when
  *   encoded.
+ * - `overloaded`: this thread has too many calls in flight, and nothing was written.
  * - `write_once`: the key is a register, such as one written by `kv.set`.
  * - `fenced` or `lock_lost`: the lock in `holding` is no longer held.
  *
@@ -71,10 +80,20 @@ async function putWith<T>(key: Key, value: string, options: PutOptions): Promise
  * deleted. A put on an existing key writes nothing, so it is never `fenced`.
  */
 function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIONS): Promise<PutResult<T>> {
+  return admit((call) => putAdmitted(call, key, value, options)).catch(asOverloaded);
+}
+
+function asOverloaded(error: unknown): Failed {
+  if (!hasCode(error, 'overloaded')) throw error;
+  return asFailed(error);
+}
+
+function putAdmitted<T>(call: Call, key: unknown, value: T, options: PutOptions): Promise<PutResult<T>> {
   const encoded = encodeKey(key);
   if (!encoded.ok) return Promise.resolve(encoded);
   const checked = encodeValue(value);
   if (!checked.ok) return Promise.resolve(checked);
+  call.holds(encoded.value.length + checked.value.length);
   if (options !== NO_OPTIONS) return putWith(encoded.value, checked.value, options);
   const request: OperationRequest = {
     kind: 'put',
@@ -134,53 +153,55 @@ function node<D = never>(
 }
 
 /**
- * Returns the keys of a bucket, in no particular order. The list is not a snapshot. For a large bucket, use `scan`.
+ * Returns the keys of a bucket, in the order of `kv.list`. The list is not a snapshot. For a large bucket, use `scan`.
  *
  * ```ts
  * const jobs = await PaxosKV.keys({ prefix: 'job ', limit: 100 });
  * const all = await PaxosKV.keys('MyBucket'); // short for { bucket: 'MyBucket' }
  * ```
  *
- * The array is also empty if there is no quorum or the bucket does not run on this node. With `strict: true`, the call
- * resolves to a tagged result instead, which reports these cases as `no_quorum` and `no_bucket`.
+ * Rejects with `no_quorum`, `no_bucket`, `invalid_value`, `timeout`, `overloaded`, `no_node` or `aborted`. With
+ * `strict: true`, the call resolves to a tagged result instead, and rejects only with `aborted`.
  *
- * Rejects with `invalid_value`, `timeout`, `no_node` or `aborted`. With `strict`, all but `aborted` are results.
  * `timeoutMs` limits the whole listing. Without it, each page of keys may take 10 s.
  */
 function keys(bucket: string | Atom): Promise<unknown[]>;
 function keys(options?: KeysOptions & { readonly strict?: false }): Promise<unknown[]>;
 function keys(options: KeysOptions & { readonly strict: true }): Promise<KeysResult>;
-async function keys(given: KeysOptions | string | Atom = {}): Promise<unknown[] | KeysResult> {
+function keys(given: KeysOptions | string | Atom = {}): Promise<unknown[] | KeysResult> {
   const options: KeysOptions = typeof given === 'string' || isAtom(given) ? { bucket: given } : given;
   const read = readKeysOptions(options);
-  if (!read.ok && isStrict(options)) return read;
-  const { bucket, timeoutMs } = unwrapChecked('keys', read);
-  const listed = traceOperation(bucket, 'keys', options.prefix ?? '', () => listKeys(bucket, timeoutMs, options));
+  if (!read.ok && isStrict(options)) return Promise.resolve(read);
+  const listed = admit((call) => {
+    const listing = unwrapChecked('keys', read);
+    call.holds(READER_BYTES);
+    return traceOperation(listing.bucket, 'keys', options.prefix ?? '', () => listKeys(listing, options));
+  });
   return isStrict(options) ? listed.then((value) => ({ ok: true, value }), asFailed) : listed;
 }
 
-async function listKeys(bucket: string, timeoutMs: number, options: KeysOptions): Promise<unknown[]> {
+async function listKeys(listing: Listing, options: KeysOptions): Promise<unknown[]> {
+  const { bucket, timeoutMs } = listing;
   const at = runningScheduler() ?? (await refuseNoNode());
-  const all = await collectKeys(at, options, timeoutMs);
+  const all = await collectKeys(at, listing, options);
   if (all === 'late') {
     const text = `keys: listing bucket ${bucket} timed out after ${timeoutMs} ms. If health() reports a quorum, increase timeoutMs or use scan.`;
     throw new StoreError('timeout', 'not-applied', text);
   }
-  if (all !== null || !isStrict(options)) return all ?? [];
-  return refuseUnanswered(at, bucket);
+  return all ?? refuseUnanswered(at, bucket);
 }
 
 /**
  * Resolves to null if too few members answer, and to `late` on a timeout. Unless the caller gave `timeoutMs`, the
  * timeout applies to each page.
  */
-async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: number): Promise<unknown[] | null | 'late'> {
+async function collectKeys(at: Scheduler, listing: Listing, options: KeysOptions): Promise<unknown[] | null | 'late'> {
   const deadlineMs = at.env.now() + (options.timeoutMs ?? Infinity);
   if (options.signal?.aborted === true) throw aborted('not-applied');
   const cancellation = new AbortController();
   // If the default timeout expires before the first page without any queueing, the cause is a missing quorum.
   let isSlow = options.timeoutMs !== undefined;
-  const pages = pagesOf(at, options, {
+  const pages = listedPages(at, listing, {
     signal: cancellation.signal,
     stallsMsMax: Infinity,
     onWait: () => (isSlow = true),
@@ -188,12 +209,12 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
   const all: unknown[] = [];
   try {
     for (; ; isSlow = true) {
-      const leftMs = Math.max(0, Math.min(timeoutMs, deadlineMs - at.env.now()));
+      const leftMs = Math.max(0, Math.min(listing.timeoutMs, deadlineMs - at.env.now()));
       const next = await within(pages.next(), at.env, leftMs, options.signal);
       if (next === null) return isSlow ? 'late' : null;
       if (next.done === true) return all;
       if (next.value === null) return null;
-      for (const key of next.value) all.push(key);
+      for (const { key } of next.value) if (all.push(key) === listing.limit) return all;
     }
   } finally {
     cancellation.abort();
@@ -201,7 +222,7 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
 }
 
 /**
- * Iterates over the keys of a bucket, in no particular order. Pages of keys are fetched on demand, so the bucket may
+ * Iterates over the keys of a bucket, in the order of `kv.list`. Pages of keys are fetched on demand, so the bucket may
  * have any size.
  *
  * ```ts
@@ -215,38 +236,26 @@ async function collectKeys(at: Scheduler, options: KeysOptions, timeoutMs: numbe
  * `timeout` if a thread of this node is blocked for 30 s, and `no_bucket`, `no_node` or `aborted`.
  */
 function scan(options: ScanOptions = {}): AsyncGenerator<unknown, void> {
-  const { bucket } = unwrapChecked('scan', readScanOptions(options));
-  return scanFrom(runningScheduler(), bucket, { ...options });
+  const listing = unwrapChecked('scan', readScanOptions(options));
+  return admitIterator(() => {
+    const ended = new AbortController();
+    return interruptible(scanFrom(runningScheduler(), listing, options.signal, ended), () => ended.abort());
+  });
 }
 
-async function* scanFrom(at: Scheduler | null, bucket: string, options: ScanOptions): AsyncGenerator<unknown, void> {
-  if (at === null) return refuseNoNode();
-  for (const pages = pagesOf(at, options, { signal: options.signal }); ;) {
-    const next = await within(pages.next(), at.env, Infinity, options.signal);
-    if (next?.done === true) return;
-    const page = next?.value ?? null;
-    if (page === null) return refuseUnanswered(at, bucket);
-    for (const key of page) {
-      if (options.signal?.aborted === true) throw aborted('not-applied');
+async function* scanFrom(
+  at: Scheduler | null,
+  listing: Listing,
+  signal: AbortSignal | undefined,
+  ended: AbortController,
+): AsyncGenerator<unknown, void> {
+  let left = listing.limit;
+  for await (const page of scanPages(at, listing, signal, ended))
+    for (const { key } of page) {
+      if (signal?.aborted === true) throw aborted('not-applied');
       yield key;
+      if (--left === 0) return;
     }
-  }
-}
-
-async function* pagesOf(
-  at: Scheduler,
-  options: ScanOptions,
-  caller: ListingCaller,
-): AsyncGenerator<readonly unknown[] | null> {
-  const { bucket, selector, limit } = unwrapChecked('keys', readKeysOptions(options));
-  let left = limit;
-  for await (const page of streamKeys(at, bucket, selector, caller)) {
-    if (page === null) return yield null;
-    const some = page.filter((key) => !isVersionsKey(key)).slice(0, left);
-    left -= some.length;
-    yield some;
-    if (left === 0) return;
-  }
 }
 
 function isStrict(options: unknown): boolean {
@@ -284,11 +293,18 @@ export const PaxosKV: {
   readonly waitForBucket: typeof waitForBucket;
 } = { put, get, pid, node, keys, scan, now, watch, instanceStatus, waitForBucket };
 
-function lookUp<T>(key: unknown, options: GetOptions<T>, pick: (cell: Cell) => Found<T> | null): Promise<GetResult<T>> {
+type Picker<T> = (cell: Cell) => Found<T> | null;
+
+function lookUp<T>(key: unknown, options: GetOptions<T>, pick: Picker<T>): Promise<GetResult<T>> {
+  return admit((call) => lookUpAdmitted(call, key, options, pick)).catch(asOverloaded);
+}
+
+function lookUpAdmitted<T>(call: Call, key: unknown, options: GetOptions<T>, pick: Picker<T>): Promise<GetResult<T>> {
   const read = readGetOptions(options);
   if (!read.ok) return Promise.resolve(read);
   const encoded = encodeKey(key);
   if (!encoded.ok) return Promise.resolve(encoded);
+  call.holds(encoded.value.length);
   const { bucket, timeoutMs } = read.value;
   const onSuccess = (outcome: Done): GetResult<T> => {
     const cell = outcome.kind === 'ok' && outcome.cell?.live === true ? outcome.cell : null;

@@ -29,6 +29,11 @@ export class ByteWriter {
     if (this.position + count > this.buffer.length) this.#grow(this.position + count);
   }
 
+  /** Throws `TOO_LARGE` if `count` more bytes would exceed `bytesMax`, without allocating them. */
+  assertRoom(count: number): void {
+    if (this.position + count > this.bytesMax) throw TOO_LARGE;
+  }
+
   u8(value: number): void {
     this.reserve(1);
     this.buffer[this.position++] = value;

@@ -2,8 +2,8 @@
  * Encodes JavaScript values in Erlang's external term format. The documentation of terms has the mapping. A value that
  * has no Erlang type is written as `{'$js', Kind, ...}`.
  *
- * For speed, the encoder tracks neither its path nor the ancestors of a value. When it meets an unsendable value or
- * deep nesting, `assertSendable` traverses the value again to find the location or the cycle.
+ * For speed, the encoder tracks neither its path nor the ancestors of a value. When it meets an unsendable, deep or
+ * large value, `assertSendable` traverses the value again to find the location, the cycle or the size.
  */
 import { NotSendableError } from '../errors.ts';
 import { Atom, isAtom, isAtomName, nameAtom } from '../term/atom.ts';
@@ -29,11 +29,21 @@ import {
   DEPTH_MAX,
   isWrittenAsJs,
   REFUSED,
-  TOO_DEEP,
+  NEEDS_CHECK,
   unstable,
 } from '../term/sendable.ts';
+import {
+  bigintBytes,
+  BYTES_BEFORE_CHECK,
+  ELEMENT_BYTES,
+  FIELD_BYTES,
+  OBJECT_BYTES,
+  primitiveBytes,
+  shallowBytes,
+  TERM_BYTES_MAX,
+} from '../term/size.ts';
 import { Tuple } from '../term/tuple.ts';
-import { ByteWriter } from './byte-writer.ts';
+import { ByteWriter, TOO_LARGE } from './byte-writer.ts';
 import * as Tag from './tags.ts';
 
 const encodedTrue = encodeAtom('true');
@@ -46,6 +56,8 @@ export class TermWriter extends ByteWriter {
   readonly canonical: boolean;
   /** Writes -0 as 0, and keeps bytes distinct from strings even in canonical mode. */
   asKey = false;
+  /** How much more memory the current term may take once it is decoded. Only `term` sets a limit. */
+  #memoryLeft = Infinity;
 
   constructor(size?: number, canonical = false) {
     super(size);
@@ -55,28 +67,48 @@ export class TermWriter extends ByteWriter {
   /**
    * Writes a term, without a version byte. `root` names the value in the error's path.
    *
-   * @throws `not_sendable`. In that case `position` is unchanged.
+   * @throws `not_sendable`, or `TOO_LARGE` beyond `bytesMax`. In both cases `position` is unchanged.
    */
   term(value: unknown, root = 'message'): void {
     const start = this.position;
     try {
+      this.#memoryLeft = BYTES_BEFORE_CHECK;
       this.value(value, DEPTH_BEFORE_CHECK);
     } catch (error) {
       this.position = start;
-      if (error !== REFUSED && error !== TOO_DEEP) throw error;
-      assertSendable(value, root);
-      this.#deepTerm(value, root, start);
+      if (error !== REFUSED && error !== NEEDS_CHECK) throw error;
+      this.#check(value, root);
+      this.#checkedTerm(value, root, start);
+    } finally {
+      this.#memoryLeft = Infinity;
     }
   }
 
-  /** Writes a deeply nested value that `assertSendable` has found to be free of cycles. */
-  #deepTerm(value: unknown, root: string, start: number): void {
+  /** A writer with a limit of its own reports every oversized value in the same way. */
+  #check(value: unknown, root: string): void {
     try {
+      assertSendable(value, root);
+    } catch (error) {
+      const isTooLarge = error instanceof NotSendableError && error.details['condition'] === 'too_large_to_send';
+      throw isTooLarge && this.bytesMax !== Infinity ? TOO_LARGE : error;
+    }
+  }
+
+  /** Writes a deep or large value that has passed `assertSendable`. */
+  #checkedTerm(value: unknown, root: string, start: number): void {
+    try {
+      this.#memoryLeft = 2 * TERM_BYTES_MAX;
       this.value(value, DEPTH_MAX);
     } catch (error) {
       this.position = start;
-      throw error === REFUSED || error === TOO_DEEP ? unstable(root) : error;
+      throw error === REFUSED || error === NEEDS_CHECK ? unstable(root) : error;
     }
+  }
+
+  /** Charges the memory that a part will take in its receiver, before the part is read. @internal */
+  spend(bytes: number): void {
+    this.#memoryLeft -= bytes;
+    if (this.#memoryLeft < 0) throw NEEDS_CHECK;
   }
 
   /** Writes one value with at most `left` levels of nested containers. @internal */
@@ -86,7 +118,7 @@ export class TermWriter extends ByteWriter {
         // Adding 0 turns -0 into 0.
         return writeNumber(this, this.asKey ? value + 0 : value);
       case 'string':
-        return writeText(this, value);
+        return writeString(this, value);
       case 'object':
         return value === null ? this.bytes(encodedNil) : writeObject(this, value, left);
       case 'undefined':
@@ -94,6 +126,8 @@ export class TermWriter extends ByteWriter {
       case 'boolean':
         return this.bytes(value ? encodedTrue : encodedFalse);
       case 'bigint':
+        this.assertRoom(bigintBytes(value));
+        this.spend(primitiveBytes(value));
         return writeBigint(this, value, this.canonical);
       default:
         throw REFUSED;
@@ -104,7 +138,9 @@ export class TermWriter extends ByteWriter {
 function writeObject(writer: TermWriter, value: object, left: number): void {
   if (isAtom(value)) return writeAtom(writer, value);
   if (Array.isArray(value)) {
-    if (left === 0) throw TOO_DEEP;
+    if (left === 0) throw NEEDS_CHECK;
+    writer.assertRoom(value.length);
+    writer.spend(OBJECT_BYTES + ELEMENT_BYTES * value.length);
     return value instanceof Tuple ? writeTuple(writer, value, left) : writeList(writer, value, left);
   }
   if (isPid(value)) return writePid(writer, value);
@@ -164,16 +200,17 @@ function writeMapHeader(writer: ByteWriter, size: number): void {
 
 /** Writes the own enumerable properties as a map. The keys are binaries, or atoms for a struct. */
 function writeFields(writer: TermWriter, value: object, left: number, asAtoms: boolean): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const keys = Object.keys(value);
   const fields = value as Readonly<Record<string, unknown>>;
+  writer.spend(OBJECT_BYTES + FIELD_BYTES * keys.length);
   writeMapHeader(writer, keys.length);
   const order = writer.canonical ? new PairOrder(writer) : null;
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i] as string;
     order?.beginPair();
     if (asAtoms) writeAtomName(writer, key);
-    else writeText(writer, key);
+    else writeString(writer, key);
     order?.endKey();
     writer.value(fields[key], left - 1);
   }
@@ -384,6 +421,15 @@ type Utf8Write = (this: Uint8Array, text: string, offset: number, length: number
 const utf8Write = (Buffer.prototype as unknown as { utf8Write: Utf8Write }).utf8Write;
 const isWellFormed = (String.prototype as unknown as { isWellFormed: (this: string) => boolean }).isWellFormed;
 
+/** Checks the length first, because reading a string that was built by concatenation allocates all of it. */
+function writeString(writer: TermWriter, text: string): void {
+  if (text.length > LOOP_CHARACTERS_MAX) {
+    writer.assertRoom(text.length);
+    writer.spend(text.length);
+  }
+  writeText(writer, text);
+}
+
 function writeText(writer: ByteWriter, text: string): void {
   const { length } = text;
   if (length > LOOP_CHARACTERS_MAX) return writeLongText(writer, text);
@@ -470,7 +516,9 @@ function encodeHead(kind: JsKind): Uint8Array {
 const SHORT_PORT_MAX = 0x0fff_ffffn;
 
 function writeKind(writer: TermWriter, value: object, left: number): void {
-  switch (kindOf(value)) {
+  const kind = kindOf(value);
+  if (kind !== 'object') writer.spend(shallowBytes(kind, value));
+  switch (kind) {
     case 'object':
       return writeFields(writer, value, left, false);
     case 'map':
@@ -524,7 +572,7 @@ function writeOpaque(writer: TermWriter, value: object): void {
 }
 
 function writeMap(writer: TermWriter, map: ReadonlyMap<unknown, unknown>, left: number): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   if (needsMark(map)) writeTagged(writer, 'map', 3);
   writeMapHeader(writer, map.size);
   const order = writer.canonical ? new PairOrder(writer) : null;
@@ -540,7 +588,7 @@ function writeMap(writer: TermWriter, map: ReadonlyMap<unknown, unknown>, left: 
 }
 
 function writeSet(writer: TermWriter, set: ReadonlySet<unknown>, left: number): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   writeTagged(writer, 'set', 3);
   if (set.size === 0) return writer.u8(Tag.NIL);
   writeListHeader(writer, set.size);
@@ -555,11 +603,11 @@ function writeSet(writer: TermWriter, set: ReadonlySet<unknown>, left: number): 
 
 /** An error's own fields, if it has any, are written as a map in a seventh element. */
 function writeError(writer: TermWriter, error: Error, left: number): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const { name, message, stack, cause, own } = errorFields(error);
   writeTagged(writer, 'error', own === undefined ? 6 : 7);
-  writeText(writer, name);
-  writeText(writer, message);
+  writeString(writer, name);
+  writeString(writer, message);
   writer.value(stack, 0);
   writer.value(cause, left - 1);
   if (own !== undefined) writeFields(writer, own, left - 1, false);
@@ -572,7 +620,7 @@ function writeTypedArray(writer: TermWriter, array: TypedArray): void {
 }
 
 function writeImproperList(writer: TermWriter, list: ImproperList, left: number): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   if (list.elements.length === 0) return writer.value(list.tail, left - 1);
   if (Array.isArray(list.tail) && !isTupleArray(list.tail))
     return writeList(writer, [...list.elements, ...list.tail], left);
@@ -583,7 +631,7 @@ function writeImproperList(writer: TermWriter, list: ImproperList, left: number)
 
 /** A value that is or contains a function is written as `undefined`, because functions cannot leave their thread. */
 function writeNodeLocal(writer: TermWriter, local: NodeLocal, left: number): void {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   writeTagged(writer, 'local', 3);
   const { position } = writer;
   try {

@@ -95,6 +95,7 @@ export class Established implements SocketUser {
    * out.
    */
   check(nowMs: number, intervalMs: number): PeerVerdict {
+    if (this.socket.connection?.isRelayed) return 'fine';
     const verdict = checkPeer(this.#liveness, nowMs, intervalMs, this.socket.receivedBytes, this.outbox.sentBytes);
     if (verdict === 'tick') this.outbox.tick();
     return verdict;

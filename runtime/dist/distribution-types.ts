@@ -5,6 +5,7 @@ import type { Env } from '../env.ts';
 import type { QuorateError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
+import type { Relay, RelayPort } from '../transport/relay.ts';
 import type { Transport } from '../transport/transport.ts';
 import type { Admission } from '../admission.ts';
 import type { NodeDirectory } from './node-directory.ts';
@@ -47,6 +48,8 @@ export interface DistributionOptions {
   readonly env: Env;
   /** Default TCP. */
   readonly transport?: Transport;
+  /** Returns the relay that is dialed if a node is needed and a direct connection fails. */
+  relay?(): Relay | null;
   /** The maximum size of an incoming frame or reassembled message. Default 128 MiB. */
   readonly frameBytesMax?: number;
   /** `send` returns false when more than this many bytes are queued for a node. Default 1 MiB. */
@@ -77,7 +80,7 @@ export interface DistributionOptions {
   onError?(error: QuorateError): void;
 }
 
-export interface Distribution {
+export interface Distribution extends RelayPort {
   readonly creation: number;
   readonly port: number;
   /**
@@ -110,6 +113,11 @@ export interface Distribution {
   setCookie(node: Atom, cookie: string | null): void;
   /** Replaces the set of names that only quorate nodes may use, and disconnects other peers that use one of them. */
   reserve(names: readonly Atom[]): void;
+  /**
+   * Ends and refuses the connections to nodes that declare the same store in another place. A copy of a store has the
+   * cookie of the original and contains the pids of its nodes, but it must treat those nodes as gone.
+   */
+  declareStore(store: string, place: string): void;
   peers(): readonly PeerInfo[];
   /** The number of unsent bytes for each connected node. */
   queuedBytes(): Readonly<Record<string, number>>;

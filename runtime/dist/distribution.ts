@@ -10,14 +10,14 @@
 import { createAdmission, isReserved, setPeerCookie, recordAuthenticated, type Admission } from '../admission.ts';
 import { AtomBudget, CONNECTION_ATOMS_MAX } from '../codec/atom-budget.ts';
 import { flagBit, missingMandatory, ourFlags } from '../codec/flags.ts';
-import type { Env, TimerHandle } from '../env.ts';
+import type { Env } from '../env.ts';
 import type { QuorateError } from '../errors.ts';
 import { invalidType } from '../invalid-argument.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
 import type { Signal } from '../term/signal.ts';
+import type { LinkKind, Relay } from '../transport/relay.ts';
 import { tcpTransport } from '../transport/tcp.ts';
 import {
-  connectionError,
   NO_EVENTS,
   type Connection,
   type ConnectionEvents,
@@ -28,7 +28,7 @@ import { listenWhenFree } from './address-reuse.ts';
 import { ByteFields } from './byte-fields.ts';
 import { Established, type EstablishedLimits } from './connection.ts';
 import type { Distribution, DistributionOptions, PeerInfo } from './distribution-types.ts';
-import { helloOf, isQuorateNode } from './handshake-messages.ts';
+import { helloOf, isOnOtherCopy, isQuorateNode, storeMarkOf } from './handshake-messages.ts';
 import type { HandshakeLocal, HandshakePeer } from './handshake.ts';
 import { findAddress, type Registration } from './node-directory.ts';
 import { assertNodeName } from './node-name.ts';
@@ -42,12 +42,15 @@ import {
   type NodeSetEvent,
 } from './node-set.ts';
 import { NodeSocket, type SocketOwner } from './node-socket.ts';
-import { checkIntervalMs } from './liveness.ts';
+import { LivenessTimer } from './liveness-timer.ts';
 import { Route } from './route.ts';
+import { AbandonedHandshakes, DuplicateNames } from './suspicious-peers.ts';
 
 const PUBLISHED = flagBit('PUBLISHED');
 const MIB = 1_048_576;
 const STOP_TIMEOUT_MS = 2_500;
+/** A firewall may drop packets silently, so a dial gets only this long if the relay can take its place. */
+const DIRECT_DIAL_MS = 1_500;
 
 /**
  * Starts listening, and then registers the node's name.
@@ -83,6 +86,7 @@ class DistributionShell implements Distribution, SocketOwner {
   readonly local: HandshakeLocal;
   readonly frameBytesMax: number;
   readonly handshakeLengthBytes: 2 | 4;
+  storeMark: Uint8Array = new Uint8Array();
   readonly #options: DistributionOptions;
   readonly #limits: EstablishedLimits;
   readonly #transport: Transport;
@@ -176,6 +180,15 @@ class DistributionShell implements Distribution, SocketOwner {
     return connected;
   }
 
+  probe(node: string): void {
+    if (!this.#stopped && this.linkTo(node) !== 'direct') this.#step({ kind: 'probe', node });
+  }
+
+  linkTo(node: string): LinkKind | undefined {
+    const connection = this.#routes.get(nameAtom(node))?.established?.socket.connection;
+    return connection ? (connection.isRelayed ? 'relay' : 'direct') : undefined;
+  }
+
   disconnect(node: Atom): boolean {
     const isUp = (this.#routes.get(node)?.established ?? null) !== null;
     this.#step({ kind: 'disconnect', node: node.name, reason: 'disconnected' });
@@ -198,6 +211,13 @@ class DistributionShell implements Distribution, SocketOwner {
     for (const { node, hello } of this.peers())
       if (names.includes(node) && !isQuorateNode({ hello }))
         this.#step({ kind: 'disconnect', node: node.name, reason: 'reserved_name' });
+  }
+
+  declareStore(store: string, place: string): void {
+    this.storeMark = storeMarkOf(store, place);
+    for (const peer of this.peers())
+      if (isOnOtherCopy(peer, this.storeMark))
+        this.#step({ kind: 'disconnect', node: peer.node.name, reason: 'other_copy' });
   }
 
   connecting(): readonly Atom[] {
@@ -225,7 +245,6 @@ class DistributionShell implements Distribution, SocketOwner {
     await closed;
   }
 
-  /** Handles an incoming connection. */
   accept(connection: Connection): ConnectionEvents {
     if (this.#stopped) {
       connection.destroy();
@@ -257,6 +276,7 @@ class DistributionShell implements Distribution, SocketOwner {
   }
 
   onProved(socket: NodeSocket, peer: HandshakePeer): void {
+    if (isOnOtherCopy(peer, this.storeMark)) return socket.close('other_copy');
     this.#handshakes.delete(socket);
     recordAuthenticated(this.#admission, peer.name, isQuorateNode(peer));
     const info: PeerInfo = {
@@ -281,7 +301,8 @@ class DistributionShell implements Distribution, SocketOwner {
     this.#handshakes.delete(socket);
     const reported = error ?? this.#abandoned.onEnded(socket, reason, this.env.now());
     if (reported !== null) this.#options.onError?.(reported);
-    if (socket.node !== null) this.#step({ kind: 'ended', node: socket.node, socket: socket.id, reason });
+    if (socket.node !== null && !this.#fallBack(socket, socket.node))
+      this.#step({ kind: 'ended', node: socket.node, socket: socket.id, reason });
   }
 
   onGone(socket: NodeSocket): void {
@@ -343,6 +364,25 @@ class DistributionShell implements Distribution, SocketOwner {
     if (socket.ended) return;
     if (typeof address === 'string') return socket.close(address);
     if (socket.dial(this.#transport, address)) this.#open.add(socket);
+    if (this.#relayTo(node) !== null) this.env.setTimer(DIRECT_DIAL_MS, () => socket.abandonUnlessOpen(), true);
+  }
+
+  /** Continues a failed direct dial through the relay, if anything waits for the node. Returns whether it does. */
+  #fallBack({ id, dialled, proved, connection }: NodeSocket, node: string): boolean {
+    const route = this.#routes.get(nameAtom(node));
+    const isNeeded = route?.established === null && !route.isIdle;
+    const relay = dialled && !proved && isNeeded && !connection?.isRelayed ? this.#relayTo(node) : null;
+    if (relay === null) return false;
+    const socket = new NodeSocket(id, node, this);
+    this.#sockets.set(id, socket);
+    this.#open.add(socket);
+    socket.attach(relay.dial(node, socket));
+    return true;
+  }
+
+  #relayTo(node: string): Relay | null {
+    const relay = this.#options.relay?.() ?? null;
+    return relay?.nodes().includes(node) === true ? relay : null;
   }
 
   #up(id: number): void {
@@ -413,90 +453,7 @@ class DistributionShell implements Distribution, SocketOwner {
   }
 }
 
-/** Checks all peers periodically, several times within the shortest silence timeout of any peer. */
-class LivenessTimer {
-  readonly #env: Env;
-  readonly #checkPeers: (nowMs: number, intervalMs: number) => void;
-  #intervalMs = Infinity;
-  #timer: TimerHandle | null = null;
-
-  constructor(env: Env, checkPeers: (nowMs: number, intervalMs: number) => void) {
-    this.#env = env;
-    this.#checkPeers = checkPeers;
-  }
-
-  /** Shortens the check interval, if necessary, to suit this silence timeout. */
-  within(silenceMs: number): void {
-    const intervalMs = checkIntervalMs(silenceMs);
-    if (intervalMs >= this.#intervalMs) return;
-    this.#intervalMs = intervalMs;
-    this.#timer?.cancel();
-    this.#arm();
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-  }
-
-  #arm(): void {
-    this.#timer = this.#env.setTimer(
-      this.#intervalMs,
-      () => {
-        this.#arm();
-        this.#checkPeers(this.#env.now(), this.#intervalMs);
-      },
-      true,
-    );
-  }
-}
-
-const PERIOD_MS = 60_000;
-const ABANDONED_MAX = 200;
-
-/**
- * Counts incoming handshakes that were abandoned before the cookie was proved. A single one is normal, for example
- * after simultaneous dials. Many suggest an attacker waiting for a challenge whose response it already knows.
- */
-class AbandonedHandshakes {
-  #sinceMs = -Infinity;
-  #count = 0;
-
-  /** Records a socket that ended without an error. Returns an error, at most once per period, if there are too many. */
-  onEnded({ dialled, proved, node, connection }: NodeSocket, reason: string, nowMs: number): QuorateError | null {
-    // A client that disconnects without sending a name is a health check. It counts only if it stayed until it was
-    // evicted.
-    if (dialled || proved || (node === null && reason !== 'too_many_handshakes')) return null;
-    if (nowMs - this.#sinceMs >= PERIOD_MS) [this.#sinceMs, this.#count] = [nowMs, 0];
-    if (++this.#count !== ABANDONED_MAX) return null;
-    return connectionError({ code: 'no_proof', count: ABANDONED_MAX }, connection?.remote ?? '?', node);
-  }
-}
-
-const REPLACED_MAX = 1000;
-
 /** Creations 0 to 3 are avoided because they have a special meaning to old Erlang nodes. */
 function randomCreation(env: Env): number {
   return Math.max(4, new ByteFields(env.randomBytes(4)).u32());
-}
-
-/**
- * Detects two live nodes with the same name. A restarted node replaces the connection of its previous incarnation. If
- * the replaced incarnation connects again, both are alive.
- */
-class DuplicateNames {
-  readonly #replaced: Set<string> = new Set();
-
-  /**
-   * Returns an error if a completed handshake shows that two live nodes have the same name. `current` is the existing
-   * connection for that name, if there is one.
-   */
-  onProved(incoming: Established, current: Established | null): QuorateError | null {
-    if (current === null || current.info.creation === incoming.info.creation) return null;
-    const node = incoming.info.node.name;
-    if (this.#replaced.size >= REPLACED_MAX) this.#replaced.clear();
-    this.#replaced.add(`${node} ${current.info.creation}`);
-    if (!this.#replaced.has(`${node} ${incoming.info.creation}`)) return null;
-    const remoteOf = ({ socket }: Established): string => socket.connection?.remote ?? '?';
-    return connectionError({ code: 'name_twice', otherRemote: remoteOf(current) }, remoteOf(incoming), node);
-  }
 }

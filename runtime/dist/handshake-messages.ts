@@ -12,8 +12,9 @@
  * ```
  *
  * OTP ignores the bytes after Name. Quorate nodes identify themselves there with a "hello":
- * `"quorate" Version:8 SilenceMs:32 Nonce:256`.
+ * `"quorate" Version:8 SilenceMs:32 Nonce:256`. A node in local mode appends `Store:64 Place:64`.
  */
+import { createHash } from 'node:crypto';
 import { ByteFields, joinBytes } from './byte-fields.ts';
 import { DIGEST_BYTES } from './digest.ts';
 import { parseNodeName } from './node-name.ts';
@@ -26,7 +27,7 @@ const TAG_REPLY = 0x72;
 const TAG_ACK = 0x61;
 
 /** The start of the hello: a marker, and the version of the protocol between quorate nodes. */
-export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [2, 1]);
+export const QUORATE_HELLO: Uint8Array = joinBytes('quorate', [3, 1]);
 const HELLO_MARKER_BYTES = 7;
 export const NONCE_BYTES = 32;
 const HELLO_BYTES = QUORATE_HELLO.length + 4 + NONCE_BYTES;
@@ -44,6 +45,21 @@ export function silenceOf(claim: Pick<NodeClaim, 'hello'>): number | null {
   const silenceMs = fields.u32();
   if (!isQuorateNode(claim) || !fields.ok) return null;
   return Math.max(SILENCE_MS_MIN, Math.min(silenceMs, SILENCE_MS_MAX));
+}
+
+const MARK_PART_BYTES = 8;
+
+/** Returns the end of the hello of a node that runs on `store`. `place` differs between the copies of a store. */
+export function storeMarkOf(store: string, place: string): Uint8Array {
+  const digest = (text: string): Uint8Array => createHash('sha256').update(text).digest().subarray(0, MARK_PART_BYTES);
+  return joinBytes(digest(store), digest(place));
+}
+
+/** Whether the peer runs on the store of `mark`, but on another copy of it. */
+export function isOnOtherCopy({ hello }: Pick<NodeClaim, 'hello'>, mark: Uint8Array): boolean {
+  const other = Buffer.from(hello.subarray(HELLO_BYTES));
+  const isSameStore = mark.length > 0 && other.subarray(0, MARK_PART_BYTES).equals(mark.subarray(0, MARK_PART_BYTES));
+  return isSameStore && !other.equals(mark);
 }
 
 /** The identity that a node claims in the handshake. */

@@ -31,6 +31,8 @@ export type Verdict = 'ok' | 'ok_simultaneous' | 'alive' | 'not_allowed';
 export type NodeSetEvent =
   /** A connection to the node is needed. */
   | { readonly kind: 'wanted'; readonly node: string }
+  /** Dial the node, even if it is connected. A failure is not reported. */
+  | { readonly kind: 'probe'; readonly node: string }
   /** An outbound socket has sent its first handshake message. */
   | { readonly kind: 'spoke'; readonly node: string; readonly socket: SocketId }
   /** An inbound socket claims to be `node`, and waits for a verdict. */
@@ -91,7 +93,6 @@ export function nextSocketId(set: NodeSet): SocketId {
 
 /** Returns the nodes with an incoming or outgoing connection attempt in progress. */
 export function connectingNodes(set: NodeSet): readonly string[] {
-  const isConnecting = (node: KnownNode): boolean => node.wanted || node.dialled !== null || node.inbound.size > 0;
   return [...set.nodes.values()].filter(isConnecting).map((node) => node.name);
 }
 
@@ -107,6 +108,8 @@ function stepNode(set: NodeSet, node: KnownNode, event: NodeSetEvent): readonly 
   switch (event.kind) {
     case 'wanted':
       return onWanted(set, node);
+    case 'probe':
+      return isConnecting(node) ? [] : [dial(set, node)];
     case 'spoke':
       if (node.dialled === event.socket) node.spoke = true;
       return [];
@@ -256,8 +259,12 @@ function startTimer(set: NodeSet, node: KnownNode, delayMs: number): NodeSetEffe
   return { kind: 'timer', node: node.name, token: node.timer, delayMs };
 }
 
+function isConnecting(node: KnownNode): boolean {
+  return node.wanted || node.dialled !== null || node.inbound.size > 0;
+}
+
 function isIdle(node: KnownNode): boolean {
-  return node.up === null && node.dialled === null && node.inbound.size === 0 && !node.wanted;
+  return node.up === null && !isConnecting(node);
 }
 
 function newNode(name: string): KnownNode {

@@ -31,6 +31,8 @@ const TLS_VERSION = 3;
 export interface SocketOwner {
   readonly env: Env;
   readonly local: HandshakeLocal;
+  /** The end of the hello. It is empty unless the node has declared its store. */
+  readonly storeMark: Uint8Array;
   readonly frameBytesMax: number;
   /** The size of the length prefix of a handshake message. */
   readonly handshakeLengthBytes: 2 | 4;
@@ -87,7 +89,8 @@ export class NodeSocket implements ConnectionEvents {
     this.dialled = node !== null;
     this.#owner = owner;
     this.#challenge = new DataView(owner.env.randomBytes(4).buffer).getUint32(0);
-    this.#local = { ...owner.local, hello: joinBytes(owner.local.hello, owner.env.randomBytes(NONCE_BYTES)) };
+    const hello = joinBytes(owner.local.hello, owner.env.randomBytes(NONCE_BYTES), owner.storeMark);
+    this.#local = { ...owner.local, hello };
     this.#parser = new FrameParser({
       lengthBytes: owner.handshakeLengthBytes,
       frameBytesMax: HANDSHAKE_FRAME_BYTES_MAX,
@@ -117,6 +120,13 @@ export class NodeSocket implements ConnectionEvents {
       this.fail({ code: 'bad_address', detail: `${describeValue(address)}: ${messageOf(error)}` });
       return false;
     }
+  }
+
+  /** Ends the socket unless the connection that it dials has been established. */
+  abandonUnlessOpen(): void {
+    if (this.#isOpen || this.#ended) return;
+    this.#connection?.destroy();
+    this.#end('timeout', null);
   }
 
   /** Attaches the underlying connection, which was either accepted or is being dialed. */

@@ -1,5 +1,5 @@
 /** File system calls that run on the I/O thread. They behave and fail like their namesakes in `node:fs/promises`. */
-import type { Stats } from 'node:fs';
+import type { BigIntStats, Stats } from 'node:fs';
 import { hasCode } from '../errors.ts';
 import type { IoConnection } from './connection.ts';
 import { ioConnection } from './io-thread.ts';
@@ -16,7 +16,9 @@ export const io = {
   readText: (path: string): Promise<string> => call('readFile', path, 'utf8'),
   rename: (from: string, to: string): Promise<void> => call('rename', from, to),
   rmdir: (path: string): Promise<void> => call('rmdir', path),
-  stat: (path: string): Promise<Pick<Stats, 'mode' | 'ino'>> => call('stat', path),
+  stat: (path: string): Promise<Pick<Stats, 'mode' | 'ino' | 'mtimeMs'>> => call('stat', path),
+  /** Like `stat`, with exact numbers. */
+  statExactly: (path: string): Promise<Pick<BigIntStats, 'dev' | 'ino'>> => call('stat', path, { bigint: true }),
   utimes: (path: string, accessed: Date, modified: Date): Promise<void> => call('utimes', path, accessed, modified),
 
   /** Deletes a file if it exists. */

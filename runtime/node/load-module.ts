@@ -3,18 +3,20 @@
  * library. Worker threads inherit the application's loaders (`node --import LOADER app.ts`), but tsx needs extra setup
  * (see tsx.ts).
  */
-import { isBuiltin } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import type { ModuleLoader } from '../process/spawn/load-function.ts';
 import { assertFreeDescriptors } from './file-descriptors.ts';
 import { importModule } from './own-copy.ts';
-import { resolvePackage } from './resolve-package.ts';
+import { resolvePackage, resolvePlain } from './resolve-package.ts';
 import { registerTsx } from './tsx.ts';
 
 /** Node.js 24 retries an import that failed for lack of file descriptors. Node.js 20 caches the failure. */
 const CACHES_FAILED_IMPORTS = Number.parseInt(process.versions.node, 10) < 24;
+/** The optional peer dependencies of this package. */
+const DRIVERS: readonly string[] = ['pg', 'redis', 'ioredis'];
 const tried = new Set<string>();
 
 /** Imports a URL. It first checks for free file descriptors if a failure would be permanent. */
@@ -28,8 +30,12 @@ export async function loadUrl(url: string): ReturnType<ModuleLoader> {
 
 /** The default base for resolving package names: the application's main module, or else the working directory. */
 export function defaultResolveFrom(): string {
-  const [, main] = process.argv;
-  return pathToFileURL(main ?? `${process.cwd()}/`).href;
+  const [, given = ''] = process.argv;
+  // PM2 starts a wrapper, and names the script in a variable. Child processes inherit that variable.
+  const main = /\bProcessContainer\w*\.js$/.test(given) ? (process.env['pm_exec_path'] ?? given) : given;
+  if (!isAbsolute(main)) return pathToFileURL(`${process.cwd()}/`).href;
+  // The argument may be a directory or a symbolic link, which Node.js has resolved in the same way.
+  return resolvePlain(createRequire(main), main) ?? pathToFileURL(main).href;
 }
 
 /** @param resolveFrom the file URL of an application module, or of a directory with a trailing slash */
@@ -41,6 +47,9 @@ export function createModuleLoader(resolveFrom: string): ModuleLoader {
     if (URL.canParse(specifier) || isBuiltin(specifier)) return loadUrl(specifier);
     const url = resolvePackage(specifier, resolveFrom);
     if (url !== undefined) return loadUrl(url);
+    // A package manager makes peer dependencies visible to this package, wherever the main module is.
+    if (DRIVERS.includes(specifier))
+      return loadUrl(pathToFileURL(createRequire(import.meta.url).resolve(specifier)).href);
     importFromApplication ??= createImport(resolveFrom);
     return importFromApplication(specifier);
   };

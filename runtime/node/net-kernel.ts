@@ -2,7 +2,10 @@
  * The `net_kernel` process that Erlang expects on every node. `net_adm:ping` sends it `is_auth`, and disconnects unless
  * the reply is `yes`. It is also the group leader of the processes that this node spawns on Erlang nodes, and redirects
  * their output to the `user` process of their own node.
+ *
+ * A process of this node can call it with `{declare_store, Store, Place}`; see `Distribution.declareStore`.
  */
+import type { Distribution } from '../dist/distribution-types.ts';
 import type { Scheduler } from '../process/scheduler.ts';
 import type { Self } from '../process/self.ts';
 import { nameAtom, type Atom } from '../term/atom.ts';
@@ -15,10 +18,11 @@ import { NET_KERNEL } from '../process/spawn/spawn-requests.ts';
 const IO_REQUEST = nameAtom('io_request');
 const USER = nameAtom('user');
 const IS_AUTH = nameAtom('is_auth');
+const DECLARE_STORE = nameAtom('declare_store');
 const YES = nameAtom('yes');
 
-export function startNetKernel(scheduler: Scheduler): void {
-  keepRunning(scheduler, NET_KERNEL, netKernel);
+export function startNetKernel(scheduler: Scheduler, dist: Distribution): void {
+  keepRunning(scheduler, NET_KERNEL, (self) => netKernel(self, dist));
 }
 
 /** Starts a registered process that other nodes depend on, and restarts it whenever it exits. */
@@ -33,15 +37,18 @@ export function keepRunning(scheduler: Scheduler, name: Atom, fn: (self: Self) =
   scheduler.spawn(keep, { implicitSelf: false });
 }
 
-async function netKernel(self: Self): Promise<void> {
+async function netKernel(self: Self, dist: Distribution): Promise<void> {
   // Disable backpressure, so that a peer that does not read its replies cannot delay other peers.
   self.setAsyncDist(true);
   for (;;) {
     const message = await self.receive();
     if (isTagged(message, IO_REQUEST, 4) && isPid(message[1])) self.send(tuple2(USER, message[1].nodeAtom), message);
-    if (!isTagged(message, GEN_CALL, 3) || !isTagged(message[2], IS_AUTH)) continue;
-    const from = message[1];
-    if (isTuple(from) && isPid(from[0])) replyToCall(self, from[0], from[1], YES);
+    if (!isTagged(message, GEN_CALL, 3)) continue;
+    const [, from, request] = message;
+    if (!isTuple(from) || !isPid(from[0])) continue;
+    const isDeclaration = isTagged(request, DECLARE_STORE, 3) && from[0].node === self.node;
+    if (isDeclaration) dist.declareStore(String(request[1]), String(request[2]));
+    if (isDeclaration || isTagged(request, IS_AUTH)) replyToCall(self, from[0], from[1], YES);
   }
 }
 

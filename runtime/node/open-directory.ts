@@ -9,6 +9,7 @@ import { parseNodeName } from '../dist/node-name.ts';
 import { withPortNames } from '../dist/port-names.ts';
 import { EpmdProxy } from '../dist/epmd-proxy.ts';
 import { realEnv, type Env } from '../env.ts';
+import { readVariable } from '../environment.ts';
 import { runtimeError } from '../errors.ts';
 import { exposeControl, wrapControl, type EpmdOptions, type NetworkOptions } from '../thread/control.ts';
 import { tcpTransport } from '../transport/tcp.ts';
@@ -36,7 +37,8 @@ export function openDirectory(
 }
 
 export function createEpmd(epmd: EpmdOptions, env: Env, transport: Transport, listenHost: string): NodeDirectory {
-  const { host = LOOPBACK, port = epmdPortOf(process.env), embedded = true } = epmd;
+  const { host = LOOPBACK, embedded = true } = epmd;
+  const { port = epmdPortOf({ ERL_EPMD_PORT: readVariable('ERL_EPMD_PORT') }) } = epmd;
   const directory = createEpmdDirectory({ env, transport, port, serve: embedded, host });
   let proxy: EpmdProxy | null = null;
   let wasOutOfReach = false;

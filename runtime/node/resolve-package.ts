@@ -53,7 +53,7 @@ function readPackage(directory: string): PackageFile | undefined {
 }
 
 /** Resolves a package that has no `exports`, using the algorithm of `require`. */
-function resolvePlain(require: NodeJS.Require, specifier: string): string | undefined {
+export function resolvePlain(require: NodeJS.Require, specifier: string): string | undefined {
   try {
     return pathToFileURL(require.resolve(specifier)).href;
   } catch {

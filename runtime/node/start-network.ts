@@ -59,6 +59,7 @@ export async function startNetwork(
     env,
     name: scheduler.nodeName,
     transport: tls === null ? transport : createTlsTransport(tls, (event) => reportOnNode(name, event)),
+    relay: () => thread.relay,
     onSignal: (peer, pending, payload) =>
       onSignal(thread, decodes.get(peer.connectionId) as DecodeOptions, peer, pending, payload),
     onUp(peer) {
@@ -98,7 +99,7 @@ export async function startNetwork(
   thread.network = createNetwork(dist, failures, events, () =>
     directory.wasOutOfReach?.() ? [[name, 'out_of_reach']] : [],
   );
-  startNetKernel(scheduler);
+  startNetKernel(scheduler, dist);
   return {
     port: dist.port,
     async stop() {
@@ -117,6 +118,9 @@ function createNetwork(
   own: () => Unreachable,
 ): Network {
   return {
+    accept: (connection) => dist.accept(connection),
+    probe: (node) => dist.probe(node),
+    linkTo: (node) => dist.linkTo(node),
     send: (node, signal) => dist.send(node, signal),
     sendEncoded: (node, control, payload) => dist.sendEncoded(node, control, payload),
     flush: (node) => dist.flush(node),

@@ -4,6 +4,7 @@
  */
 import { runtimeError } from '../errors.ts';
 import { invalidArgument, invalidType } from '../invalid-argument.ts';
+import { suggestOption } from '../nearest-option.ts';
 import { isAtom } from '../term/atom.ts';
 import { isPid } from '../term/pid.ts';
 import { isRef } from '../term/ref.ts';
@@ -40,6 +41,7 @@ export function assertKnown(options: object | undefined, names: OptionNames, ope
       operation,
       argument: name,
       known: Object.keys(names),
+      hint: suggestOption(name, Object.keys(names)),
     });
   }
 }

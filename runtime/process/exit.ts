@@ -8,10 +8,13 @@
  */
 import { runtimeError, type QuorateError } from '../errors.ts';
 import { nameAtom } from '../term/atom.ts';
-import { copyTerm } from '../term/copy.ts';
+import { copyTerm, isSendable } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
-import { errorFields, rebuildError } from '../term/error-fields.ts';
+import { fitError, hasReadableHead, isReadableText } from '../term/error-fields.ts';
 import { tuple, tuple2 } from '../term/tuple.ts';
+
+/** The size to which an error is reduced if it cannot be sent as it is. */
+export const ERROR_BYTES_MAX: number = 1024 * 1024;
 
 const NOCATCH = nameAtom('nocatch');
 const FILE = nameAtom('file');
@@ -62,18 +65,19 @@ export function createDeadError(operation: string): QuorateError {
 }
 
 /**
- * Returns the thrown value, unless it is an error whose getters throw or whose name, message or stack is not a string.
- * Such an error is replaced by a new error that describes it.
+ * Returns the thrown value, unless it is an error whose getters throw or whose name, message or stack is huge or is
+ * not a string. Such an error is replaced by a copy of its readable fields.
  */
 export function toReadable(thrown: unknown): unknown {
+  let isError = false;
   try {
     if (!(thrown instanceof Error) || thrown instanceof ProcessExit) return thrown;
-    const { name, message, stack = '' } = thrown as { name: unknown; message: unknown; stack?: unknown };
-    if ([name, message, stack].every((text) => typeof text === 'string')) return thrown;
+    isError = true;
+    if (hasReadableHead(thrown) && isReadableText(thrown.stack ?? '')) return thrown;
   } catch {
-    // A getter threw, so the value is replaced below.
+    // A getter or a proxy threw, so the value is replaced below.
   }
-  return new Error(describeTerm(thrown));
+  return isError ? fitError(thrown as Error, ERROR_BYTES_MAX) : new Error(describeTerm(thrown));
 }
 
 /** Returns the exit reason of a process whose function threw `given`. The reason can always be sent. */
@@ -95,18 +99,8 @@ function sendable(value: unknown, wrap: (value: unknown) => unknown): unknown {
   try {
     return copyTerm(wrap(value));
   } catch {
-    return wrap(value instanceof Error ? withoutCause(value) : describeTerm(value));
-  }
-}
-
-/** Keeps an error and its code, but drops the cause and the other attached fields, which may not be sendable. */
-function withoutCause(error: Error): unknown {
-  try {
-    const { code } = error as { readonly code?: unknown };
-    const own = typeof code === 'string' || typeof code === 'number' ? { code } : undefined;
-    return rebuildError({ ...errorFields(error), cause: undefined, own });
-  } catch {
-    return describeTerm(error);
+    const reduced = wrap(value instanceof Error ? fitError(value, ERROR_BYTES_MAX) : describeTerm(value));
+    return isSendable(reduced) ? reduced : wrap(describeTerm(value));
   }
 }
 

@@ -17,6 +17,7 @@ export interface InnerSelf extends Self {
   readonly scheduler: Scheduler;
   readonly alive: boolean;
   readonly isInterrupted: boolean;
+  abandonedWait: 'receive' | 'call' | null;
   readonly trapping: boolean;
   /** The links that were created since `noteLinks(true)` and are still active. */
   readonly notedLinks: readonly Pid[];
@@ -70,8 +71,14 @@ export function withTurnBudget<T>(self: Self, fn: () => T | Promise<T>): T | Pro
   const { scheduler, isInterrupted } = inner;
   if (scheduler.spendTurn()) return fn();
   return new Promise<void>((resolve) =>
-    scheduler.env.yieldTurn(() => inner.isInterrupted === isInterrupted && resolve()),
+    scheduler.env.yieldTurn(() => resolve(inner.isInterrupted === isInterrupted ? undefined : neverResume(self))),
   ).then(fn);
+}
+
+/** Suspends the code of a process that has exited permanently, as a pending call would. */
+export function neverResume(self: Self): Promise<never> {
+  innerOf(self).abandonedWait = 'call';
+  return new Promise(() => undefined);
 }
 
 /**

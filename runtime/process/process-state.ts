@@ -109,6 +109,8 @@ export abstract class ProcessState extends Receiver {
    * exited while it awaited a reply, or was ended by a signal during a `receive`.
    */
   isInterrupted = false;
+  /** The kind of wait from which the exit keeps code of the process from resuming, or null if there is none. */
+  abandonedWait: 'receive' | 'call' | null = null;
   /** The exit reason. It is kept for linked children whose spawn was still in flight when the process exited. */
   exitReason: unknown = undefined;
   abort: AbortController | null = null;

@@ -58,6 +58,8 @@ export interface Outside {
   disconnect(node: Atom): Promise<boolean>;
   /** Like `LocalNode.setCookie`, but the setting is lost when the system thread is replaced. */
   setCookie(node: Atom, cookie: string | null): Promise<void>;
+  /** Asks for connections to all nodes that a relay reaches, now and later. Otherwise they are made on demand. */
+  connectAll(): void;
   /** The names of the connected nodes. */
   nodes(): readonly Atom[];
   /**
@@ -107,6 +109,7 @@ export function createStandalone(onNodeLost: (node: Atom) => void, defer: (fn: (
     reserveNames: () => Promise.resolve([]),
     disconnect: () => Promise.resolve(false),
     watchNode: (node) => defer(() => onNodeLost(node)),
+    connectAll: () => undefined,
     nodes: () => [],
     setCookie: () => Promise.resolve(),
     onNodeUp: () => () => undefined,

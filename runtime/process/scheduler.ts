@@ -343,6 +343,8 @@ export class Scheduler {
   terminate(process: ProcessState, reason: unknown): void {
     if (!process.alive) return;
     process.isInterrupted ||= reason !== Exit.normal || process.awaitsReply;
+    if (process.awaitsReply || process.heldBy !== null) process.abandonedWait = 'call';
+    else if (process.waiting) process.abandonedWait ??= 'receive';
     process.close(); // Close the mailbox now, so that no message wakes the process while its exit is queued.
     if (this.#isEnding) return void this.#ending.push([process, reason]);
     this.#isEnding = true;

@@ -13,9 +13,26 @@ import { hasEqualKeys, KEY_DEPTH_MAX } from './map-keys.ts';
 import { BitString, emptyStruct, Float, ImproperList, significantBytes } from './opaque.ts';
 import { isPid } from './pid.ts';
 import { isRef } from './ref.ts';
-import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, TOO_DEEP, unstable } from './sendable.ts';
+import { assertSendable, DEPTH_BEFORE_CHECK, DEPTH_MAX, REFUSED, NEEDS_CHECK, unstable } from './sendable.ts';
 import { setField } from './set-field.ts';
+import {
+  BYTES_BEFORE_CHECK,
+  ELEMENT_BYTES,
+  FIELD_BYTES,
+  OBJECT_BYTES,
+  primitiveBytes,
+  shallowBytes,
+  TERM_BYTES_MAX,
+} from './size.ts';
 import { Tuple } from './tuple.ts';
+
+/** How much more the current copy may allocate. Memory is charged before it is allocated. */
+let bytesLeft = 0;
+
+function spend(bytes: number): void {
+  bytesLeft -= bytes;
+  if (bytesLeft < 0) throw NEEDS_CHECK;
+}
 
 /**
  * Returns a copy that shares no mutable state with the value. `root` names the value in the error's path.
@@ -24,12 +41,16 @@ import { Tuple } from './tuple.ts';
  */
 export function copyTerm(value: unknown, root = 'message'): unknown {
   if (typeof value !== 'object' || value === null) return copyPrimitive(value, root);
+  const outerBytesLeft = bytesLeft; // A getter in the value may call this function again.
   try {
+    bytesLeft = BYTES_BEFORE_CHECK;
     return copyObject(value, DEPTH_BEFORE_CHECK);
   } catch (error) {
-    if (error !== REFUSED && error !== TOO_DEEP) throw error;
+    if (error !== REFUSED && error !== NEEDS_CHECK) throw error;
     assertSendable(value, root);
-    return copyDeep(value, root);
+    return copyChecked(value, root);
+  } finally {
+    bytesLeft = outerBytesLeft;
   }
 }
 
@@ -61,12 +82,13 @@ function copyPrimitive(value: unknown, root: string): unknown {
   return value;
 }
 
-/** Copies a deeply nested value that `assertSendable` has found to be free of cycles. */
-function copyDeep(value: object, root: string): unknown {
+/** Copies a deep or large value that has passed `assertSendable`. */
+function copyChecked(value: object, root: string): unknown {
   try {
+    bytesLeft = 2 * TERM_BYTES_MAX;
     return copyObject(value, DEPTH_MAX);
   } catch (error) {
-    throw error === REFUSED || error === TOO_DEEP ? unstable(root) : error;
+    throw error === REFUSED || error === NEEDS_CHECK ? unstable(root) : error;
   }
 }
 
@@ -74,6 +96,12 @@ function copyValue(value: unknown, left: number): unknown {
   switch (typeof value) {
     case 'object':
       return value === null ? null : copyObject(value, left);
+    case 'string':
+      spend(value.length);
+      return value;
+    case 'bigint':
+      spend(primitiveBytes(value));
+      return value;
     case 'function':
     case 'symbol':
       throw REFUSED;
@@ -85,7 +113,7 @@ function copyValue(value: unknown, left: number): unknown {
 function copyObject(value: object, left: number): unknown {
   if (isAtom(value)) return value;
   if (Array.isArray(value)) {
-    if (left === 0) throw TOO_DEEP;
+    if (left === 0) throw NEEDS_CHECK;
     return value instanceof Tuple ? copyTuple(value, left - 1) : copyList(value, left - 1);
   }
   if (isPid(value) || isRef(value)) return value;
@@ -95,6 +123,7 @@ function copyObject(value: object, left: number): unknown {
 
 function copyTuple(value: readonly unknown[], left: number): unknown {
   const { length } = value;
+  spend(OBJECT_BYTES + ELEMENT_BYTES * length);
   const copy = new Tuple();
   for (let i = 0; i < length; i++) copy[i] = copyValue(value[i], left);
   return copy;
@@ -102,17 +131,20 @@ function copyTuple(value: readonly unknown[], left: number): unknown {
 
 function copyList(value: readonly unknown[], left: number): unknown[] {
   const { length } = value;
+  spend(OBJECT_BYTES + ELEMENT_BYTES * length);
   const copy: unknown[] = [];
   for (let i = 0; i < length; i++) copy.push(copyValue(value[i], left));
   return copy;
 }
 
 function copyFields(value: object, copy: Record<string, unknown>, left: number): object {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const keys = Object.keys(value);
+  spend(OBJECT_BYTES + FIELD_BYTES * keys.length);
   const fields = value as Readonly<Record<string, unknown>>;
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i] as string;
+    spend(key.length);
     setField(copy, key, copyValue(fields[key], left - 1));
   }
   return copy;
@@ -120,6 +152,7 @@ function copyFields(value: object, copy: Record<string, unknown>, left: number):
 
 function copyOther(value: object, left: number): unknown {
   const kind = kindOf(value);
+  if (kind !== 'object' && kind !== 'struct' && kind !== 'improperList') spend(shallowBytes(kind, value));
   switch (kind) {
     case 'object':
       return copyFields(value, {}, left);
@@ -160,7 +193,7 @@ function copyStruct(value: object, left: number): object {
 }
 
 function copyMap(map: ReadonlyMap<unknown, unknown>, left: number): Map<unknown, unknown> {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const copy = new Map<unknown, unknown>();
   const keyLeft = Math.min(left - 1, KEY_DEPTH_MAX);
   // A Map would turn the key -0 into 0.
@@ -175,14 +208,14 @@ function copyMap(map: ReadonlyMap<unknown, unknown>, left: number): Map<unknown,
 }
 
 function copySet(set: ReadonlySet<unknown>, left: number): Set<unknown> {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const copy = new Set<unknown>();
   for (const item of set) copy.add(copyValue(item, left - 1));
   return copy;
 }
 
 function copyError(error: Error, left: number): Error {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const fields = errorFields(error);
   const own = fields.own === undefined ? undefined : (copyFields(fields.own, {}, left - 1) as Record<string, unknown>);
   return rebuildError({ ...fields, cause: copyValue(fields.cause, left - 1), own });
@@ -190,7 +223,7 @@ function copyError(error: Error, left: number): Error {
 
 /** As on the wire, a tail that is a list is merged into the list, and a list without elements becomes its tail. */
 function copyImproperList(list: ImproperList, left: number): unknown {
-  if (left === 0) throw TOO_DEEP;
+  if (left === 0) throw NEEDS_CHECK;
   const elements = copyList(list.elements, left - 1);
   const tail = copyValue(list.tail, left - 1);
   if (elements.length === 0) return tail;

@@ -3,6 +3,7 @@
  * reports. It never throws, truncates long or deeply nested values, and shows values that are not terms in angle
  * brackets.
  */
+import { clip, stringOf } from '../errors.ts';
 import { describeAtomName, type Atom } from './atom.ts';
 import { kindOf, typedArrayName, type TypedArray } from './kind.ts';
 import type { NodeLocal } from './node-local.ts';
@@ -37,7 +38,7 @@ export function showSafely(show: () => string, charactersMax: number): string {
 
 /** Truncates a string to just over the remaining output length. Call it only inside `showSafely`. */
 export function beginningOf(text: string): string {
-  return text.slice(0, Math.max(0, charactersLeft) + 1);
+  return clip(text, Math.max(0, charactersLeft) + 1);
 }
 
 /** Formats as many items as fit in the remaining output length. Call it only inside `showSafely`. */
@@ -175,7 +176,7 @@ function describeItems(items: Iterable<unknown>, left: number): string {
 }
 
 function describeError({ name, message }: Error): string {
-  return `<${beginningOf(String(name))}: ${beginningOf(String(message)).replace(/\s+/g, ' ')}>`;
+  return `<${beginningOf(stringOf(name))}: ${beginningOf(stringOf(message)).replace(/\s+/g, ' ')}>`;
 }
 
 /** The partial last byte is shown as `Value:Bits`. */

@@ -3,6 +3,7 @@
  * `{Error, Stack}` for a process that threw, possibly wrapped by a behavior such as `GenServer`
  * (supervisors/errors.ts).
  */
+import { stringOf } from '../errors.ts';
 import { nameAtom, type Atom } from './atom.ts';
 import { describeValue } from './describe-value.ts';
 import { Exit } from './exit-reason.ts';
@@ -31,15 +32,16 @@ export function addExplanation(explanation: Explanation): void {
 
 export function explainReason(reason: unknown, levels = 10): Explained {
   const found = (text: string, error?: Error): Explained => ({ text, error, root: reason });
-  if (reason instanceof Error) return found(reason.message === '' ? reason.name : reason.message, reason);
-  if (typeof reason === 'string') return found(reason);
+  if (reason instanceof Error) return found(stringOf(reason.message === '' ? reason.name : reason.message), reason);
+  if (typeof reason === 'string') return found(stringOf(reason));
   if (levels === 0) return found(describeValue(reason));
   const explain = (inner: unknown): Explained => explainReason(inner, levels - 1);
   for (const explanation of explanations) {
     const result = explanation(reason, explain);
     if (result !== undefined) return typeof result === 'string' ? found(result) : result;
   }
-  if (isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string') return found(`shutdown: ${reason[1]}`);
+  if (isTagged(reason, Exit.shutdown, 2) && typeof reason[1] === 'string')
+    return found(`shutdown: ${stringOf(reason[1])}`);
   if (isTagged(reason, Exit.shutdown, 2) && reason[1] instanceof Error) return { ...explain(reason[1]), root: reason };
   if (isTagged(reason, NOCATCH, 2)) return found(`it threw ${describeValue(reason[1])}`);
   if (isTagged(reason, EXIT, 2)) return { ...explain(reason[1]), root: reason };
@@ -73,5 +75,5 @@ export function isThrown(reason: unknown): boolean {
 
 /** Formats a name for a message. Strings are not quoted. */
 export function nameOf(value: unknown): string {
-  return typeof value === 'string' ? value : describeValue(value);
+  return typeof value === 'string' ? stringOf(value) : describeValue(value);
 }

@@ -3,16 +3,19 @@
  * track paths. They call this slower check when they meet a problem, so both report the same errors.
  *
  * These values are refused: functions, symbols, cycles, instances of unknown classes, Maps with keys that are equal in
- * Erlang, and nesting beyond the decoder's limit. Depth is counted in wire levels, where some values take two, so a
+ * Erlang, values whose copy would fill the heap, and nesting beyond the decoder's limit.
+ *
+ * Depth is counted in wire levels, where some values take two, so a
  * process can forward anything that it has received.
  */
 import { isAtomName, type Atom } from './atom.ts';
-import { NotSendableError } from '../errors.ts';
+import { clip, NotSendableError } from '../errors.ts';
 import { describeTerm } from './describe.ts';
 import { errorFields } from './error-fields.ts';
-import { kindOf } from './kind.ts';
+import { kindOf, type ObjectKind } from './kind.ts';
 import { hasEqualKeys, KEY_DEPTH_MAX, needsMark } from './map-keys.ts';
 import type { ImproperList } from './opaque.ts';
+import { primitiveBytes, shallowBytes, TERM_BYTES_MAX } from './size.ts';
 
 /** The maximum nesting depth on the wire, for both sending and receiving. */
 export const DEPTH_MAX = 1100;
@@ -29,12 +32,32 @@ const TERM_CLASS_NAMES: ReadonlySet<string> = new Set(['Atom', 'Pid', 'Ref']);
  * Aborts the encoder or the copy at an unsendable value. It is caught internally and never reaches callers. @internal
  */
 export const REFUSED: Error = new Error('refused');
-/** Like `REFUSED`, for a value that is nested too deeply. @internal */
-export const TOO_DEEP: Error = new Error('too deep');
+/** Like `REFUSED`, for a value that is so deep or so large that it must be checked first. @internal */
+export const NEEDS_CHECK: Error = new Error('needs a check');
+
+/** A container from this size on is measured only once, however often it is referenced. */
+const REMEMBERED_BYTES_MIN = 64 * 1024;
+/** The size of a longer string is reported with the path of the string, and not only with that of its container. */
+const LONG_BYTES_MIN = 256;
+/** `largestPath` stops after this size, which is enough to exceed any limit of the store. */
+const EXAMINED_BYTES_MAX = 16 * 1024 * 1024;
 
 /** @throws `not_sendable` with the path of the first unsendable part. `root` names the value in that path. */
 export function assertSendable(value: unknown, root: string): void {
-  new Search(root).run(value);
+  const { bytes, path } = new Search(root, TERM_BYTES_MAX).run(value);
+  if (bytes > TERM_BYTES_MAX) throw new NotSendableError({ limit: TERM_BYTES_MAX }, path);
+}
+
+/**
+ * Returns the path of the innermost part that accounts for most of a value's size, such as `state.seats`. It takes
+ * little time and memory for any value, and it never throws.
+ */
+export function largestPath(value: unknown, root: string): string {
+  try {
+    return new Search(root, EXAMINED_BYTES_MAX).run(value).path;
+  } catch {
+    return root;
+  }
 }
 
 /**
@@ -65,6 +88,12 @@ interface Child {
   readonly levelsMax?: number;
 }
 
+/** The size of a part, and the path from its container to where most of that size is. */
+interface Measured {
+  readonly bytes: number;
+  readonly path: string;
+}
+
 interface Entered {
   readonly kind: string;
   readonly value: object;
@@ -72,43 +101,84 @@ interface Entered {
   readonly children: Iterator<Child>;
   /** The remaining depth for the container's elements. */
   readonly left: number;
+  readonly bytesBefore: number;
+  largest: Measured;
 }
+
+const NOTHING: Measured = { bytes: 0, path: '' };
 
 /** Traverses a value with an explicit stack, because the value may be too deep for the remaining call stack. */
 class Search {
   readonly #root: string;
+  readonly #bytesMax: number;
   readonly #entered: Entered[] = [];
   readonly #ancestors = new Set<object>();
+  /** Large containers that were sendable with `left` levels for their elements. */
+  readonly #known = new Map<object, { readonly bytes: number; readonly left: number }>();
+  #bytes = 0;
+  #path = '';
 
-  constructor(root: string) {
+  constructor(root: string, bytesMax: number) {
     this.#root = root;
+    this.#bytesMax = bytesMax;
   }
 
-  run(value: unknown): void {
+  /** Stops as soon as the size exceeds `bytesMax`. */
+  run(value: unknown): Measured {
     this.#visit({ step: '', value }, DEPTH_MAX);
     for (let inside = this.#entered.at(-1); inside !== undefined; inside = this.#entered.at(-1)) {
-      const next = inside.children.next();
-      if (next.done === true) this.#leave(inside);
+      const next = this.#bytes > this.#bytesMax ? null : inside.children.next();
+      if (next === null) this.#leave(inside);
+      else if (next.done === true) this.#finish(inside);
       else this.#visit(next.value, Math.min(inside.left, next.value.levelsMax ?? Infinity));
     }
+    return { bytes: this.#bytes, path: this.#root + this.#path };
   }
 
   #visit({ step, value }: Child, left: number): void {
     if (typeof value === 'function')
       this.#refuse(value.name === '' ? 'a function' : `the function ${value.name}`, step);
     if (typeof value === 'symbol') this.#refuse('a symbol', step);
-    if (typeof value !== 'object' || value === null) return;
+    if (typeof value !== 'object' || value === null) return this.#count(primitiveBytes(value), step);
     const kind = kindOf(value);
     if (kind === 'refused') this.#refuse(describeRefused(value), step);
     const levels = levelsOf(kind, value);
-    if (levels === 0) return;
+    if (levels === 0) return this.#count(shallowBytes(kind, value), step);
     if (this.#ancestors.has(value)) this.#refuse('a cycle', step);
     if (left < levels) this.#refuse('nesting that is too deep', step);
-    this.#ancestors.add(value);
-    this.#entered.push({ kind, value, step, children: childrenOf(kind, value), left: left - levels });
+    const known = this.#known.get(value);
+    if (known !== undefined && known.left <= left - levels) return this.#count(known.bytes, step);
+    this.#enter(kind, value, step, left - levels);
   }
 
-  #leave({ kind, value }: Entered): void {
+  #enter(kind: ObjectKind, value: object, step: string, left: number): void {
+    const children = childrenOf(kind, value, (item) => this.#countIfSmall(item));
+    this.#ancestors.add(value);
+    this.#entered.push({ kind, value, step, children, left, bytesBefore: this.#bytes, largest: NOTHING });
+    this.#bytes += shallowBytes(kind, value);
+  }
+
+  /** Most elements are small primitives, which need no path. */
+  #countIfSmall(value: unknown): boolean {
+    if (typeof value === 'object' || typeof value === 'function' || typeof value === 'symbol') return value === null;
+    const bytes = primitiveBytes(value);
+    if (bytes < LONG_BYTES_MIN) this.#bytes += bytes;
+    return bytes < LONG_BYTES_MIN;
+  }
+
+  #count(bytes: number, step: string): void {
+    this.#bytes += bytes;
+    this.#report(bytes, step);
+  }
+
+  #report(bytes: number, path: string): void {
+    const around = this.#entered.at(-1);
+    if (around === undefined) this.#path = path;
+    else if (bytes > around.largest.bytes) around.largest = { bytes, path };
+  }
+
+  #finish(inside: Entered): void {
+    const { kind, value } = inside;
     // This check comes last because it requires keys that are free of cycles.
     const isMapWithEqualKeys = kind === 'map' && hasEqualKeys(value as ReadonlyMap<unknown, unknown>);
     if (isMapWithEqualKeys) this.#refuse('a Map with keys that are the same term', '');
@@ -116,8 +186,15 @@ class Search {
       const name = Object.keys(value).find((key) => !isAtomName(key));
       if (name !== undefined) this.#refuse('a struct whose key cannot be an atom', fieldStep(name));
     }
+    this.#leave(inside);
+  }
+
+  #leave({ value, step, left, bytesBefore, largest }: Entered): void {
+    const bytes = this.#bytes - bytesBefore;
+    if (bytes >= REMEMBERED_BYTES_MIN) this.#known.set(value, { bytes, left });
     this.#entered.pop();
     this.#ancestors.delete(value);
+    this.#report(bytes, 2 * largest.bytes > bytes ? step + largest.path : step);
   }
 
   #refuse(what: string, step: string): never {
@@ -145,29 +222,39 @@ function levelsOf(kind: string, value: object): number {
   }
 }
 
-function* childrenOf(kind: string, value: object): Generator<Child, void> {
+/** Yields the elements of a container, except those that `skips` has dealt with. */
+function* childrenOf(kind: string, value: object, skips: (item: unknown) => boolean): Generator<Child, void> {
   switch (kind) {
     case 'object':
     case 'struct':
-      for (const [key, item] of Object.entries(value)) yield { step: fieldStep(key), value: item };
+      for (const key of Object.keys(value)) {
+        const item = (value as Readonly<Record<string, unknown>>)[key];
+        if (!skips(item)) yield { step: fieldStep(key), value: item };
+      }
       return;
     case 'map':
       return yield* entriesOf(value as ReadonlyMap<unknown, unknown>);
     case 'set':
-      return yield* itemsOf([...(value as ReadonlySet<unknown>)], '.values()');
-    case 'error':
-      yield { step: '.cause', value: (value as Error).cause };
-      return yield { step: '', value: errorFields(value as Error).own };
+      return yield* itemsOf(value as ReadonlySet<unknown>, '.values()', skips);
+    case 'error': {
+      const { own, ...parts } = errorFields(value as Error);
+      yield* childrenOf('object', parts, skips);
+      return yield { step: '', value: own };
+    }
     case 'improperList':
-      yield* itemsOf((value as ImproperList).elements, '');
+      yield* itemsOf((value as ImproperList).elements, '', skips);
       return yield { step: '.tail', value: (value as ImproperList).tail };
     default:
-      yield* itemsOf(value as readonly unknown[], '');
+      yield* itemsOf(value as readonly unknown[], '', skips);
   }
 }
 
-function* itemsOf(items: readonly unknown[], before: string): Generator<Child, void> {
-  for (const [i, value] of items.entries()) yield { step: `${before}[${i}]`, value };
+function* itemsOf(items: Iterable<unknown>, before: string, skips: (item: unknown) => boolean): Generator<Child, void> {
+  let i = 0;
+  for (const value of items) {
+    if (!skips(value)) yield { step: `${before}[${i}]`, value };
+    i += 1;
+  }
 }
 
 function* entriesOf(map: ReadonlyMap<unknown, unknown>): Generator<Child, void> {
@@ -185,7 +272,7 @@ function fieldStep(key: string): string {
 
 function mapKeyText(key: unknown): string {
   return typeof key === 'string'
-    ? JSON.stringify(key.length > KEY_SHOWN_MAX ? `${key.slice(0, KEY_SHOWN_MAX)}...` : key)
+    ? JSON.stringify(key.length > KEY_SHOWN_MAX ? `${clip(key, KEY_SHOWN_MAX)}...` : key)
     : typeof key === 'bigint'
       ? `${describeTerm(key, 100)}n`
       : String(key);

@@ -28,6 +28,7 @@ import { isPid, pidCount, pidThread, type Pid } from '../term/pid.ts';
 import { refThread, type Ref } from '../term/ref.ts';
 import type { Signal } from '../term/signal.ts';
 import { isTuple, tuple } from '../term/tuple.ts';
+import type { Relay, RelayPort } from '../transport/relay.ts';
 import { RemoteRelationTracker, isRelationControl } from './remote-relation-tracker.ts';
 import { ForwardAccounts, ForwardWindow } from './flow.ts';
 import { Mesh } from './mesh.ts';
@@ -38,7 +39,7 @@ import { SharedNames } from './shared-names.ts';
 import { Placer } from './watchdog.ts';
 
 /** The connections to other nodes. Only the system thread has them. */
-export interface Network {
+export interface Network extends RelayPort {
   /** Queues a signal. Returns false if the connection is now over its high-water mark. */
   send(node: Atom, signal: Signal): boolean;
   sendEncoded(node: Atom, control: Uint8Array, payload: Uint8Array | null): boolean;
@@ -101,6 +102,10 @@ export class NodeThread implements Outside {
   readonly mesh: Mesh;
   /** Set on the system thread of a distributed node. */
   network: Network | null = null;
+  /** The store sets it on the system thread. */
+  relay: Relay | null = null;
+  /** Set on the system thread by `connectAll`. */
+  needsAllNodes = false;
   readonly #options: NodeThreadOptions;
   readonly #views: Float64Array[];
   readonly #placer: Placer;
@@ -227,6 +232,10 @@ export class NodeThread implements Outside {
     if (this.network !== null) return this.network.watch(node);
     this.#wanted.add(node);
     if (this.isSystemThread || !this.mesh.watchNode(this.#options.systemThread, node)) this.#reportLostLater(node);
+  }
+
+  connectAll(): void {
+    void this.#askSystem(ask('connectAll'));
   }
 
   async connect(node: Atom): Promise<boolean> {
@@ -382,6 +391,10 @@ export class NodeThread implements Outside {
       info: (pid) => sendable(this.scheduler.find(pid)?.info()),
       cancelTimer: (timer) => this.scheduler.cancelTimer(timer),
       connect: (node) => this.network?.connect(node) ?? Promise.resolve(false),
+      connectAll: () => {
+        this.needsAllNodes = true;
+        for (const node of this.relay?.nodes() ?? []) this.network?.watch(nameAtom(node));
+      },
       disconnect: (node) => this.network?.disconnect(node) ?? false,
       setCookie: (node, cookie) => this.network?.setCookie(node, cookie),
       connecting: () => this.network?.connecting() ?? [],
@@ -447,6 +460,7 @@ interface Answers {
   info(pid: Pid): unknown;
   cancelTimer(timer: Ref): void;
   connect(node: Atom): Promise<boolean>;
+  connectAll(): void;
   disconnect(node: Atom): boolean;
   setCookie(node: Atom, cookie: string | null): void;
   connecting(): readonly Atom[];

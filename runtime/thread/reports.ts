@@ -7,9 +7,8 @@ import { crashChannel, distChannel, logChannel, subscribe, supervisorChannel, tr
 import { decodeOwn, encodeTerm } from '../codec/terms.ts';
 import { copyTerm } from '../term/copy.ts';
 import { describeTerm } from '../term/describe.ts';
-import { describeValue } from '../term/describe-value.ts';
 import { isTuple } from '../term/tuple.ts';
-import { isOversized } from '../process/reason-limit.ts';
+import { isOversized, truncateReason } from '../process/reason-limit.ts';
 
 export type ReportKind = 'crash' | 'supervisor' | 'trace' | 'dist' | 'log';
 
@@ -45,7 +44,7 @@ function withShortTerms(report: object): object {
 }
 
 function shortTerm(term: unknown): unknown {
-  return isOversized(term) ? describeValue(term) : term;
+  return isOversized(term) ? truncateReason(term) : term;
 }
 
 /** Publishes a report from another thread on this thread. */

@@ -78,6 +78,8 @@ export interface Connection {
   readonly remote: string;
   /** Whether the peer is on this machine. Absent if that is unknown. */
   readonly isLocal?: boolean;
+  /** Set on the connections of a `Relay`. */
+  readonly isRelayed?: true;
   /** Returns the id of the OS user that runs the peer, or null if it is unknown. */
   user?(): Promise<number | null>;
   /** The number of written bytes that have not been passed to the operating system yet. */

@@ -82,6 +82,7 @@ export class PgServer extends GenServer<object, Call<unknown, unknown>, unknown,
     const { scheduler } = innerOf(self);
     const stop = scheduler.outside.onNodeUp((node) => scheduler.send(self.pid, self.pid, tuple2(NODEUP, node)));
     self.signal.addEventListener('abort', stop);
+    scheduler.outside.connectAll();
     return Next.ok({ scope: this.#scope });
   }
 

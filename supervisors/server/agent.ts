@@ -13,6 +13,7 @@ import {
 import { otpError } from '../errors.ts';
 import { isTagged, type Atom, type Pid, type Self } from '../../runtime/index.ts';
 import { OK } from '../atoms.ts';
+import { defineOperation, OPERATION, operations } from './agent-operations.ts';
 import { callServer, castServer, placeOfTarget, resolveServer } from './call.ts';
 import { CALL_OPTIONS, type CallerOptions, inProcess, withCaller } from '../start/caller.ts';
 import { classChild, type ChildOptions, type ChildSpec } from '../start/child-spec.ts';
@@ -34,7 +35,12 @@ export type AgentPid<State> = Pid & { readonly [stateType]: State };
 export type AgentRef<State> =
   (Pid & { readonly [stateType]?: State }) | Exclude<DirectRef, Pid> | Self | ViaName | GlobalName;
 /** A function that the agent calls with its state. `{ module, exported, args }` is called as `fn(state, ...args)`. */
-export type AgentFunction<State, Result> = ((state: State) => MaybePromise<Result>) | ModuleStart;
+export type AgentFunction<State, Result> =
+  | ((state: State) => MaybePromise<Result>)
+  | (ModuleStart & {
+      /** Exists only as a type, from which the state and the result are inferred. */
+      readonly [stateType]?: (state: State) => MaybePromise<Result>;
+    });
 
 const GET: Atom = nameAtom('get');
 const UPDATE: Atom = nameAtom('update');
@@ -76,12 +82,16 @@ class AgentServer extends GenServer<unknown, Call<unknown, unknown>, unknown, un
 
 function throwIfRefused(reply: unknown, fn: unknown): void {
   if (reply === ELSEWHERE) refuseFunction();
-  if (reply === NOT_REGISTERED && isModuleStart(fn))
-    throw otpError('agent_not_registered', { module: fn.module, exported: fn.exported });
+  if (reply !== NOT_REGISTERED || !isModuleStart(fn)) return;
+  if (fn.module === OPERATION) throw otpError('agent_operation_unknown', { name: fn.exported });
+  throw otpError('agent_not_registered', { module: fn.module, exported: fn.exported });
 }
 
 function refuseFunction(): never {
-  throw otpError('function_not_sendable', { receiver: 'an agent', expected: '{ module, exported, args }' });
+  throw otpError('function_not_sendable', {
+    receiver: 'an agent',
+    expected: 'an Agent.operation, or { module, exported, args }',
+  });
 }
 
 function isModuleStart(given: unknown): given is ModuleStart {
@@ -110,6 +120,10 @@ function resolveFunction(self: Self, sent: unknown): AnyFunction | Atom {
   if (given === undefined) return ELSEWHERE;
   if (typeof given === 'function') return given as AnyFunction;
   const { module, exported, args = [] } = isModuleStart(given) ? given : refuseShape(given);
+  if (module === OPERATION) {
+    const operation = operations.get(exported);
+    return operation === undefined ? NOT_REGISTERED : (state) => operation(state, ...args);
+  }
   if (isLocal) return (state) => loadFunction(self, { module, exported }, 'agent').then((fn) => fn(state, ...args));
   const registered = innerOf(self).scheduler.spawner.registered(module, exported);
   if (registered === undefined || isLibraryModule(module)) return NOT_REGISTERED;
@@ -128,9 +142,9 @@ function resolveFunction(self: Self, sent: unknown): AnyFunction | Atom {
  * A function may be async, and the agent handles nothing else until it finishes. Its result is copied to the caller. If
  * the function throws or its result cannot be sent, the agent exits.
  *
- * A function cannot be sent to another thread or node, so pass `{ module, exported, args }` instead. For an agent on
- * another node, that node must list the function in the `modules` option of `LocalNode.start`. Otherwise the request is
- * refused with `notsup`, no module is loaded, and the agent keeps its state.
+ * A function cannot be sent to another thread or node, so define an `Agent.operation` for an agent that may run
+ * elsewhere. You can also pass `{ module, exported, args }`. Another node must list that function in the `modules`
+ * option of `LocalNode.start`. Otherwise the request is refused with `notsup`, and no module is loaded.
  *
  * Source: Elixir 1.14, `Agent`.
  */
@@ -178,6 +192,24 @@ export class Agent {
     options: Omit<ChildOptions, 'thread' | 'node'> = {},
   ): ChildSpec {
     return classChild(AgentServer, create, { id: 'Agent', ...withoutUndefined(options) });
+  }
+
+  /**
+   * Gives a function a name, by which it reaches an agent on any node that runs the same definition. Its arguments are
+   * copied, and it must not depend on variables of the caller.
+   *
+   * ```ts
+   * const add = Agent.operation('add', (count: number, amount: number) => count + amount);
+   * await Agent.update('counter', add(2));
+   * ```
+   *
+   * @throws `badarg` if the name is taken
+   */
+  static operation<State, Args extends unknown[], Result>(
+    name: string,
+    fn: (state: State, ...args: Args) => MaybePromise<Result>,
+  ): (...args: Args) => AgentFunction<State, Result> {
+    return defineOperation(name, fn as never);
   }
 
   /**

@@ -28,6 +28,7 @@ import {
   traceHooks,
   withTurnBudget,
   innerOf,
+  neverResume,
   invalidArgument,
   invalidType,
   isReplyTo,
@@ -42,7 +43,6 @@ import {
   tuple3,
   type MailMark,
   type PlainError,
-  isOnOtherMachine,
   unwrapSelf,
 } from '../../runtime/internal.ts';
 import { ALIAS, GEN_CALL, GEN_CAST, INFINITY, NODEDOWN } from '../atoms.ts';
@@ -166,7 +166,7 @@ async function callWithLookup(
     } finally {
       release?.();
       // A process that exited during the lookup must not resume, just as if it had been waiting for the reply.
-      if (alive && !innerOf(self).alive) await new Promise(() => undefined);
+      if (alive && !innerOf(self).alive) await neverResume(self);
     }
     let isGone = false;
     try {
@@ -348,7 +348,7 @@ function describeFailed(
       return renderOtpError(isUnsent === true ? 'call_unsent' : 'call_timeout', { operation, timeoutMs });
     case 'noconnection': {
       const node = isTuple(why) ? textOf(why[1]) : 'its node';
-      return renderOtpError(isOnOtherMachine(node) ? 'call_not_listening' : 'call_noconnection', { operation, node });
+      return renderOtpError('call_noconnection', { operation, node });
     }
     case 'calling_self':
       return renderOtpError('calling_self', { operation });

@@ -43,7 +43,7 @@ import type { ServerName } from '../start/names.ts';
 import { acknowledge, claimName, failedStart, parentOf, releaseName, type Starter } from '../start/start.ts';
 import { replyTo } from './call.ts';
 import { Outcome, type After, type AnyOutcome, type From } from './gen-server-types.ts';
-import { exitRetired, IdleTimer, refuseWaitingCalls, retireAfterMs, RETIRING } from './retire.ts';
+import { exitRetired, refuseWaitingCalls, RETIRE } from './retire.ts';
 import { answerSystem, type SystemTarget } from './system.ts';
 
 /** The callbacks that the loop runs. */
@@ -109,7 +109,6 @@ class ServerProcess implements ServerInfo, SystemTarget {
   isTraced = false;
   readonly #server: ServerCallbacks;
   #timeoutMs: number | undefined = undefined;
-  #idle: IdleTimer | null = null;
   #continuation: unknown = NONE;
   /** The caller that the running callback may reply to. */
   #from: From | null = null;
@@ -190,11 +189,6 @@ class ServerProcess implements ServerInfo, SystemTarget {
 
   #next(): Promise<unknown> {
     if (this.isSuspended) return this.self.receive((message): message is Tuple => this.#isUrgent(message));
-    if (this.#idle !== null) {
-      const idleMs = this.#idle.remainingMs();
-      const isFirst = idleMs < (this.#timeoutMs ?? Infinity);
-      if (isFirst) return this.self.receive({ timeoutMs: idleMs, otherwise: this.#idle.message });
-    }
     if (this.#timeoutMs === undefined) return this.self.receive();
     return this.self.receive({ timeoutMs: this.#timeoutMs, otherwise: TIMEOUT });
   }
@@ -237,14 +231,12 @@ class ServerProcess implements ServerInfo, SystemTarget {
 
   #call(from: From, request: unknown): Promise<void> | null {
     this.#timeoutMs = undefined;
-    this.#idle?.onUse();
     this.#from = from;
     return this.#take(this.#server.handleCall(request, from, this.state));
   }
 
   #cast(message: unknown): Promise<void> | null {
     this.#timeoutMs = undefined;
-    this.#idle?.onUse();
     return this.#take(this.#server.handleCast(message, this.state));
   }
 
@@ -348,9 +340,8 @@ class ServerProcess implements ServerInfo, SystemTarget {
     assertAlive(this.self);
   }
 
-  async #retire(requester: Pid): Promise<void> {
+  async #retire(): Promise<void> {
     const { self } = this;
-    self.send(requester, RETIRING);
     try {
       await this.#leave(Exit.shutdown);
     } catch (failure) {
@@ -370,12 +361,7 @@ class ServerProcess implements ServerInfo, SystemTarget {
   }
 
   #system(from: From, request: unknown): Promise<void> | null {
-    const idleMs = retireAfterMs(request);
-    if (idleMs === 0) return this.#retire(from[0]);
-    if (idleMs !== null) {
-      this.#idle = new IdleTimer(this.self, from[0], idleMs);
-      return null;
-    }
+    if (request === RETIRE) return this.#retire();
     const end = answerSystem(this, from, request);
     return end === null ? null : this.#terminate(end.reason);
   }

@@ -9,6 +9,7 @@ import {
   currentSelf,
   Fifo,
   innerOf,
+  interruptible,
   invalidArgument,
   invalidType,
   isThenable,
@@ -78,13 +79,21 @@ const STREAM_TIMEOUT_MS = 5000;
 /** Limits how far the stream runs ahead of a slow task, as a multiple of `maxConcurrency`. */
 const READ_AHEAD_FACTOR = 16;
 
-export async function* streamTasks<Item, Result>(
+export function streamTasks<Item, Result>(
   items: Iterable<Item> | AsyncIterable<Item>,
   fn: (item: Item, self: Self) => MaybePromise<Result>,
   start: StartTask<Result>,
   options: RunOptions,
 ): AsyncGenerator<TaskOutcome<Result>, void, undefined> {
-  const stream = new Stream(items, fn, start, options);
+  let stream: Stream<Item, Result> | undefined;
+  const outcomes = readStream(() => (stream = new Stream(items, fn, start, options)));
+  return interruptible(outcomes, () => stream?.interrupt());
+}
+
+async function* readStream<Item, Result>(
+  create: () => Stream<Item, Result>,
+): AsyncGenerator<TaskOutcome<Result>, void> {
+  const stream = create();
   try {
     stream.begin();
   } catch (error) {
@@ -188,6 +197,12 @@ class Stream<Item, Result> {
       if (this.#over) this.#deliver();
       else this.#wake();
     });
+  }
+
+  /** Ends a pending `next()`. */
+  interrupt(): void {
+    this.#consumer?.resolve(null);
+    this.#consumer = null;
   }
 
   async stop(): Promise<void> {

@@ -26,6 +26,17 @@ test('--compare is refused for the summary, which has no ratios', () => {
   assert.deepEqual(select('--all', '--compare', 'before.json'), CASES);
 });
 
+test('--passes and --scale take positive numbers, and are refused for published results', () => {
+  const { passes, scale } = parseOptions(['kv', '--passes', '2', '--scale', '0.3'], CASES);
+  assert.deepEqual([passes, scale], [2, 0.3]);
+  for (const args of [
+    ['--scale', '0'],
+    ['--passes', 'two'],
+    ['--results', '--scale', '0.3'],
+  ])
+    assert.throws(() => select(...args), UsageError);
+});
+
 test('--results is refused together with a case name', () => {
   assert.throws(() => select('--results', 'kv'), UsageError);
 });

@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { drawChart } from '../../bench/results/chart.ts';
 import { formatResults, updateReadme, type Results } from '../../bench/results/markdown.ts';
-import { readRows, resultCases } from '../../bench/results/rows.ts';
+import { matrixCase } from '../../bench/results/matrix.ts';
+import { readRows, rowCases } from '../../bench/results/rows.ts';
 import { summarize } from '../../bench/statistics.ts';
 
 /** Every figure of quorate is 4,000 and every other figure is 1,000, so quorate wins on rates and loses on latency. */
@@ -18,7 +19,7 @@ const results: Results = {
   date: '2027-01-01',
   processor: 'CPU',
   versions: [],
-  cases: resultCases().map(({ name, about, variants, figures }) => ({
+  cases: [...rowCases(), matrixCase()].map(({ name, about, variants, figures }) => ({
     name,
     about,
     ratios: [],
@@ -31,9 +32,16 @@ const results: Results = {
 };
 
 test('a lower rate of a peer is a win, and a lower latency of a peer is listed as a loss', () => {
-  const losses = formatResults(results).match(/^- \*\*.*/gm) ?? [];
-  assert.equal(losses.length, 3);
-  for (const loss of losses) assert.match(loss, /latency.*etcd is 4 times/);
+  const losses = formatResults(results).match(/^- \*\*.*as fast.*/gm) ?? [];
+  assert.equal(losses.length, 4);
+  for (const loss of losses) assert.match(loss, /latency.*Postgres is 4 times/);
+});
+
+test('the matrix has each call in each mode, and another version of Node.js gets a column', () => {
+  const page = formatResults({ ...results, beside: { ...results, node: 'v18.0.0' } });
+  assert.match(page, /^\| update, one key( \| 1,000\/s, 1 ms){5} \|$/m);
+  assert.match(page, /^\| Operation \| quorate \| On Node v18.0.0 \|/m);
+  assert.match(page, /^\| Write, 64 callers \| \*\*4,000\/s\*\* \| 4,000\/s \| 1,000\/s /m);
 });
 
 test('the chart has a bar for every peer in every row', () => {

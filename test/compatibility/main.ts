@@ -1,28 +1,93 @@
 /**
- * `npm run fixtures` records the disk and wire formats of this version in fixtures/<version>/. It refuses to replace
- * an existing directory unless `--force` is given, which is only correct for a version that has not been released.
+ * `npm run fixtures -- DIRECTORY` records fixtures/<version>/ with the release that is installed in that directory,
+ * together with `pg` and a Redis client. Each store is copied after its instances were killed.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
-import { POSTGRES_SCHEMA } from '../../kv/backends/postgres/sql.ts';
+import { execFileSync } from 'node:child_process';
+import { cpSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { findPrograms } from '../../bench/load/postgres-programs.ts';
+import type { QuorateOptions } from '../../kv/index.ts';
+import { temporaryDirectory } from '../kit/directories.ts';
+import { freePort } from '../kit/ports.ts';
+import { PostgresServer } from '../kit/postgres.ts';
+import { startProgram } from '../kit/programs.ts';
+import { RedisServerProgram, urlsOf } from '../kit/redis-servers.ts';
+import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
-import { recordMessages } from './messages.ts';
-import { encodeRedisEntry, recordStoredData } from './stored.ts';
+import { RECORDED_AT, voterOptions } from './application.ts';
+import { setClock, WITH_CLOCK } from './clock-program.ts';
 
-const { version } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as { version: string };
-const directory = join(repositoryRoot, 'test', 'compatibility', 'fixtures', version);
+const application = resolve(process.argv[2] ?? '.');
+const installed = join(application, 'node_modules', 'quorate');
+const { version, bin } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as {
+  version: string;
+  bin: { quorate: string };
+};
+const fixtures = join(repositoryRoot, 'test', 'compatibility', 'fixtures', version);
+// This fails if the version has fixtures, because they must never change.
+mkdirSync(fixtures);
 
-if (existsSync(directory) && !process.argv.includes('--force')) {
-  console.error(
-    `The fixtures of ${version} exist. Raise the version in package.json, or use --force if it is unreleased.`,
-  );
-  process.exit(1);
+async function write(
+  t: TestContext,
+  mode: string,
+  nodes: QuorateOptions[],
+  beforeKill = (): void => {},
+): Promise<void> {
+  setClock(RECORDED_AT);
+  const args = [...WITH_CLOCK, join(import.meta.dirname, 'writer-program.js'), JSON.stringify(nodes)];
+  const writer = startProgram(t, process.execPath, args, {}, application);
+  const [, tokens] = await writer.printed(/^tokens (.*)\n/m);
+  mkdirSync(join(fixtures, mode));
+  writeFileSync(join(fixtures, mode, 'tokens.json'), `${tokens}\n`);
+  beforeKill();
+  writer.kill();
+  await writer.ended();
 }
-const messages = await recordMessages();
-rmSync(directory, { recursive: true, force: true });
-mkdirSync(directory, { recursive: true });
-writeFileSync(join(directory, 'messages.json'), `${JSON.stringify(messages, null, 2)}\n`);
-writeFileSync(join(directory, 'postgres.sql'), POSTGRES_SCHEMA);
-writeFileSync(join(directory, 'redis-entry'), encodeRedisEntry(), 'latin1');
-await recordStoredData(directory);
-console.log(`Wrote ${relative(repositoryRoot, directory)}.`);
+
+function copy(source: string, target: string): void {
+  // The socket that locks a directory cannot be copied, and a .gitignore would hide the fixture.
+  const filter = (path: string): boolean => !lstatSync(path).isSocket() && !path.endsWith('.gitignore');
+  cpSync(source, join(fixtures, target), { recursive: true, filter });
+}
+
+test('local mode and a backup', async (t) => {
+  const dataDir = temporaryDirectory();
+  const backUp = [
+    join(installed, bin.quorate),
+    'backup',
+    join(fixtures, 'local', 'backup.jsonl'),
+    '--data-dir',
+    dataDir,
+  ];
+  await write(t, 'local', [{ local: true, dataDir }], () => execFileSync(process.execPath, [...WITH_CLOCK, ...backUp]));
+  copy(dataDir, 'local/data');
+});
+
+test('Paxos mode', async (t) => {
+  const dataDir = temporaryDirectory();
+  await write(t, 'paxos', voterOptions(dataDir, await freePort()));
+  copy(dataDir, 'paxos/data');
+});
+
+test('Postgres mode', async (t) => {
+  const { url } = await PostgresServer.start(t);
+  await write(t, 'postgres', [{ postgres: url }]);
+  const dump = execFileSync(join(findPrograms() ?? '', 'pg_dump'), ['--inserts', '--no-owner', url]);
+  // Only psql understands the lines that start with a backslash.
+  writeFileSync(join(fixtures, 'postgres', 'dump.sql'), String(dump).replace(/^(\\|--).*\n+/gm, ''));
+});
+
+test('Redis mode', async (t) => {
+  // In this form of the append-only file, a test can replace the addresses of the servers.
+  const start = (): Promise<RedisServerProgram> => RedisServerProgram.start(t, ['--aof-use-rdb-preamble', 'no']);
+  const servers = await Promise.all([start(), start(), start()]);
+  await write(t, 'redis', [{ redis: urlsOf(servers) }]);
+  for (const server of servers) {
+    const admin = await server.connect();
+    await admin.bgRewriteAof();
+    await until(async () => (await admin.info('persistence')).includes('aof_rewrite_in_progress:0'));
+    await server.kill();
+    copy(server.files, `redis/data/${server.port}`);
+  }
+});

@@ -76,6 +76,8 @@ interface Project {
   readonly args: readonly string[];
 }
 
+const frameworksOf = (code: string): string[] => FRAMEWORKS.filter((name) => code.includes(`from '${name}`));
+
 /**
  * Calls `fn` with a temporary project that contains the program, quorate and the given packages. The project has its
  * own data directory and port mapper.
@@ -91,8 +93,7 @@ export async function withProgram<T>(
   try {
     mkdirSync(join(directory, 'node_modules'));
     symlinkSync(packageRoot, join(directory, 'node_modules', 'quorate'));
-    const frameworks = FRAMEWORKS.filter((name) => code.includes(`from '${name}`));
-    for (const name of [...packages, ...frameworks, ...(isTypeScript ? ['tsx', '@types'] : [])])
+    for (const name of [...packages, ...frameworksOf(code), ...(isTypeScript ? ['tsx', '@types'] : [])])
       symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name));
     const file = isTypeScript ? TYPESCRIPT_FILE : 'app.mjs';
     writeFileSync(join(directory, file), code);
@@ -124,9 +125,15 @@ export function runProgram(
   });
 }
 
-/** Compiles a TypeScript program under `strict` and returns the compiler's errors. */
-export function findTypeErrors(code: string): Promise<string[]> {
-  return withProgram({ language: 'ts', code }, [], ({ cwd }) => {
+/**
+ * Compiles TypeScript programs under `strict` and returns the compiler's errors. The keys name the programs in the
+ * errors. One run compiles all programs, because loading the declarations takes most of the compiler's time.
+ */
+export function findTypeErrors(programs: Readonly<Record<string, string>>): Promise<string[]> {
+  const frameworks = frameworksOf(Object.values(programs).join());
+  return withProgram({ language: 'ts', code: '' }, frameworks, ({ cwd }) => {
+    for (const [name, code] of Object.entries(programs))
+      writeFileSync(join(cwd, `${name.replaceAll('/', '_')}.mts`), code);
     const compiler = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc');
     const { status, stdout, stderr } = spawnSync(process.execPath, [compiler], { cwd, encoding: 'utf8' });
     return status === 0 ? [] : `${stdout}${stderr}`.trim().split('\n');

@@ -56,6 +56,19 @@ function withSetup(all: Block[]): Block[] {
   });
 }
 
+/** A block that ends with a handler for SIGTERM would run until its timeout, so it sends itself the signal. */
+function withSignal(block: Block): Block {
+  if (!/\nprocess\.on\('SIGTERM'.*\n(?: .*\n)*\}\);\n$/.test(block.code)) return block;
+  return { ...block, code: `${block.code}process.kill(process.pid, 'SIGTERM');\n` };
+}
+
+test('every ts block compiles under strict', async () => {
+  const typed = blocks.filter(({ language }) => language === 'ts');
+  assert.ok(typed.length > 50);
+  const programs = Object.fromEntries(typed.map(({ path, line, code }) => [`${path}-${line}`, code]));
+  assert.deepEqual(await findTypeErrors(programs), []);
+});
+
 for (const block of blocks) {
   const { path, language, line, code } = block;
   const isOnRedis = code.includes('REDIS_URLS');
@@ -64,14 +77,13 @@ for (const block of blocks) {
   test(`the ${language} block of ${path} line ${line} works as written`, { skip }, async (t) => {
     if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
     if (language === 'yaml') return assert.equal(typeof parse(code), 'object');
-    if (language === 'ts') assert.deepEqual(await findTypeErrors(code), []);
-    else assert.equal(language, 'js', 'The language of a block must be ts, js, sh or yaml.');
+    assert.match(language, /^[jt]s$/, 'The language of a block must be ts, js, sh or yaml.');
     if (isQuickStart(block)) return runQuickStart(block);
     const { status, printed, stderr } = isOnRedis
       ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
       : isOnPostgres
         ? await runProgram(block, { DATABASE_URL: (await PostgresServer.start(t)).url }, ['pg'])
-        : await runProgram(block);
+        : await runProgram(withSignal(block));
     assert.deepEqual(
       { status, printed, stderr: status === 0 ? '' : stderr },
       { status: 0, printed: expectedLines(code), stderr: '' },
@@ -137,7 +149,7 @@ test('a program whose output differs from its comments is detected', async () =>
 
 test('an example that compiles only without strict is rejected', async () => {
   const code = "import { kv } from 'quorate';\nexport const stock: number = await kv.get<number>('stock');\n";
-  assert.match((await findTypeErrors(code)).join('\n'), /TS2322/);
+  assert.match((await findTypeErrors({ 'docs/a.md-1': code })).join('\n'), /^docs_a.md-1.*TS2322/);
 });
 
 test('an unknown command, script, example or option is detected', () => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse, parseAllDocuments } from 'yaml';
 import { peerNames } from '../../kv/membership/peer-names.ts';
-import { withEnvironment } from '../../kv/node/settings.ts';
+import { readSettings } from '../../kv/node/settings.ts';
 import { packageRoot } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
 import { startProgram } from '../kit/programs.ts';
@@ -19,7 +19,7 @@ const READY_MS = 90_000;
 const read = (name: string): string => readFileSync(join(repositoryRoot, 'examples/deploy', name), 'utf8');
 
 /** The `peers` option that an environment selects. A cookie is passed because the secret file does not exist here. */
-const peersIn = (environment: Environment): unknown => withEnvironment({ cookie: 'secret' }, environment).peers;
+const peersIn = (environment: Environment): unknown => readSettings({ cookie: 'secret' }, environment).options.peers;
 
 test('three instances with the settings of the Compose file become ready and shut down gracefully', async (t) => {
   const { services } = parse(read('compose.yaml'), { merge: true }) as {

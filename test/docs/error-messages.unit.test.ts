@@ -4,10 +4,13 @@ import { test } from 'node:test';
 import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
+import { ACTOR_ERRORS } from '../../kv/actors/error-messages.ts';
+import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
 import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
+import { ADMIN_ERRORS } from '../../kv/tools/admin/error-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
 import {
   BadArgumentError,
@@ -42,6 +45,8 @@ const SAMPLES: ErrorDetails = {
   expression: '0 6 * *',
   field: 'significant',
   found: 'a symbol',
+  format: 3,
+  hint: ' Did you mean timeoutMs?',
   host: '10.0.0.1',
   joining: 'n4@10.0.0.4',
   known: ['first', 'second'],
@@ -52,6 +57,7 @@ const SAMPLES: ErrorDetails = {
   module: './worker.js',
   modules: './setup.js',
   name: 'orders',
+  namespace: 'default',
   node: 'n1@10.0.0.1',
   nodes: ['n2@10.0.0.2', 'n3@10.0.0.3'],
   offset: 18,
@@ -62,7 +68,6 @@ const SAMPLES: ErrorDetails = {
   path: 'message.users[1]',
   peer: 'n2@10.0.0.2',
   pid: '#Pid<0.42.0>',
-  platform: 'Kubernetes',
   port: 4369,
   problem: 'a sample problem',
   reason: 'refused',
@@ -73,15 +78,20 @@ const SAMPLES: ErrorDetails = {
   requires: 'threads: 0',
   role: 'client',
   running: 'User',
+  schema: 'app',
+  schemas: 'web, worker',
   server: 'Counter',
   short: 'n1',
   source: 'certs/node.pem',
+  sql: 'GRANT ALL ON quorate_registers TO app;',
   subject: 'Child spec worker',
   target: '#Pid<1.9.0>',
   thread: 2,
   timeoutMs: 5000,
   variable: 'QUORATE_COOKIE',
+  version: 2,
   waitingFor: 'the data directory',
+  what: 'row',
   why: 'a sample cause',
 };
 
@@ -104,9 +114,12 @@ test('the messages of all errors match the snapshot', () => {
       STORAGE_ERRORS,
       MEMBERSHIP_ERRORS,
       COORDINATION_ERRORS,
+      ACTOR_ERRORS,
+      CRON_ERRORS,
       NODE_ERRORS,
       EXTERNAL_ERRORS,
       POSTGRES_ERRORS,
+      ADMIN_ERRORS,
       REDIS_ERRORS,
     ]
       .map(renderAll)

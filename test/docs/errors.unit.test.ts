@@ -1,7 +1,10 @@
 /** Checks that docs/reference/errors.md lists exactly the codes that the errors of the package can have. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
+import { ACTOR_ERRORS } from '../../kv/actors/error-messages.ts';
+import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
@@ -20,7 +23,10 @@ const TABLES: readonly ErrorTable[] = [
   STORAGE_ERRORS,
   MEMBERSHIP_ERRORS,
   COORDINATION_ERRORS,
+  ACTOR_ERRORS,
+  CRON_ERRORS,
   NODE_ERRORS,
+  POSTGRES_ERRORS,
   REDIS_ERRORS,
   EXTERNAL_ERRORS,
 ];
@@ -28,8 +34,9 @@ const TABLES: readonly ErrorTable[] = [
 const LOG_CODES = new Set([RUNTIME_LOG, NODE_LOG, HEALTH_REASONS].flatMap((table) => Object.keys(table)));
 
 /** Sources with codes that are in no table: the store, connections, exits, and the refusals of OTP's supervisors. */
-const SOURCES =
-  /^(?:kv\/(?!tools\/cli|coordination\/|node\/|storage\/|membership\/)|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+const SOURCES = /^(?:kv\/|runtime\/|supervisors\/supervisor\/supervisor\.).*ts$/;
+const NOT_SOURCES =
+  /^kv\/(?:tools\/(?:cli|dashboard)|backends\/postgres\/failures|(?:actors|coordination|node|storage|membership)\/)/;
 
 /**
  * The patterns by which those sources name a code: a constructor call, a `code` or `reason` field, a type or a list.
@@ -43,7 +50,7 @@ const CODE_PATTERNS: readonly RegExp[] = [
 ];
 
 /** Words that match the patterns but are not codes, such as the reasons of gaps and parts of messages. */
-const NOT_CODES: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused']);
+const NOT_CODES: ReadonlySet<string> = new Set(['value', 'missed', 'forgotten', 'refused', 'dropped']);
 
 function codesOf(source: string): string[] {
   const code = source.replace(/^ *(?:\/\/|\/?\*).*$/gm, '');
@@ -66,7 +73,7 @@ function codesIn(page: string): string[] {
 test('the page of error codes lists exactly the codes in the source', () => {
   const texts = readRepositoryTexts();
   const page = texts.find(({ path }) => path === 'docs/reference/errors.md')?.text ?? '';
-  const sources = texts.filter(({ path }) => SOURCES.test(path));
+  const sources = texts.filter(({ path }) => SOURCES.test(path) && !NOT_SOURCES.test(path));
   const codes = new Set([
     ...TABLES.flatMap((table) => Object.values(table).map(([code]) => code)),
     ...sources

@@ -30,7 +30,7 @@ test('an unknown fault, scenario, option or script is rejected', () => {
   for (const command of [
     'npm run faults -- --faults earthquake',
     'npm run sim -- cluster/earthquake',
-    'npm run sim -- skewed --sedes 5',
+    'npm run sim -- cluster --sedes 5',
     'npm run earthquake',
   ])
     assert.throws(() => assertCommand(command));

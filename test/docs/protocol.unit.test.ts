@@ -25,7 +25,7 @@ test('the rules of the protocol are numbered consecutively', () => {
     else [section, rule] = [section + 1, 0];
     assert.equal(number, rule === 0 ? String(section) : `${section}.${rule}`);
   }
-  assert.equal(section, 11);
+  assert.equal(section, 12);
 });
 
 test('every rule that the code cites exists in the protocol', () => {

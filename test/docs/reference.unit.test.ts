@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { HEALTH_REASONS } from '../../kv/node/log-messages.ts';
-import { familiesOf } from '../../kv/node/metric-families.ts';
+import { familiesOf, NO_METRICS } from '../../kv/node/metric-families.ts';
 import { assertQuorateOptions } from '../../kv/node/quorate-options.ts';
-import { withEnvironment } from '../../kv/node/settings.ts';
+import { VARIABLES } from '../../kv/node/settings.ts';
 import { usage } from '../../kv/tools/cli/usage.ts';
 import type { QuorateError } from '../../runtime/index.ts';
 import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
@@ -42,9 +42,7 @@ test('the page of options lists every option of startQuorate', () => {
 });
 
 test('the page of options lists every environment variable that startQuorate reads', () => {
-  const variables = new Set<string>();
-  withEnvironment({}, new Proxy({}, { get: (_, name) => void variables.add(String(name).replace(/_FILE$/, '')) }));
-  assert.deepEqual(findAll(read('docs/reference/options.md'), /`(QUORATE_\w+?)(?:_FILE)?`/g), sorted(variables));
+  assert.deepEqual(findAll(read('docs/reference/options.md'), /`(QUORATE_\w+?)(?:_FILE)?`/g), sorted(VARIABLES));
 });
 
 test('the page of the command line lists every command, option and exit code of --help', () => {
@@ -55,7 +53,7 @@ test('the page of the command line lists every command, option and exit code of 
 });
 
 test('the page on monitoring lists every metric', () => {
-  const metrics = familiesOf({ cluster: null, threads: [], peers: [], buckets: [] }).map(({ name }) => name);
+  const metrics = familiesOf(NO_METRICS).map(({ name }) => name);
   assert.deepEqual(findAll(firstCells('docs/operations/monitoring.md'), /^`(quorate_\w+)`$/gm), sorted(metrics));
 });
 

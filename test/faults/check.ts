@@ -6,7 +6,17 @@
 import { isRead, type Operation } from './history.ts';
 import { findUnexplained } from '../kit/linearize.ts';
 import type { RegisterModel, Unexplained } from '../kit/linearize.ts';
-import { casModel, kindOf, listModel, longestList, withErases, writeOnceModel, type Event } from './registers.ts';
+import {
+  casModel,
+  kindOf,
+  listModel,
+  longestList,
+  mutexModel,
+  valueModel,
+  withErases,
+  writeOnceModel,
+  type Event,
+} from './registers.ts';
 
 export interface Violation {
   readonly key: string;
@@ -44,6 +54,10 @@ function explain(key: string, history: readonly Operation[]): Unexplained<unknow
       return search(history, casModel(history));
     case 'list':
       return search(history, listModel(history));
+    case 'value':
+      return search(history, valueModel);
+    case 'mutex':
+      return search(history, mutexModel);
   }
 }
 
@@ -75,7 +89,7 @@ function checkWriters(key: string, history: readonly Operation[]): Violation[] {
 }
 
 function idsIn({ result }: Operation): readonly string[] {
-  if (result === null) return [];
+  if (result === null || 'applied' in result) return [];
   if ('list' in result) return result.list;
   return result.value === null ? [] : [result.value];
 }

@@ -200,7 +200,7 @@ function shown({ ver, val }: Versioned<string>, written: boolean): Result {
   return { ver, value: val, written };
 }
 
-function failure(error: unknown): Completion {
+export function failure(error: unknown): Completion {
   if (!(error instanceof StoreError)) throw error;
   return { failed: error.outcome, code: error.code };
 }

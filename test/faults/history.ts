@@ -17,14 +17,21 @@ export type Action =
   | { readonly kind: 'casWrite'; readonly ver: number }
   /** Appends the operation's ID to a list. */
   | { readonly kind: 'append' }
-  | { readonly kind: 'readList' };
+  | { readonly kind: 'readList' }
+  /** Changes a `kv` key. `replace` is a `kv.update`, whose result is the previous value. */
+  | { readonly kind: 'set' | 'replace' | 'delete' }
+  | { readonly kind: 'compareAndSet'; readonly expected: string | null }
+  /** The holder of a lock confirms that it has the lock, at the start or at the end of its function. */
+  | { readonly kind: 'enter' | 'leave'; readonly token: number };
 
 export type Result =
   /** The result of `put`, `putBound` and `get`: the stored ID, or null if the key does not exist. */
   | { readonly value: string | null }
   /** The state of a compare-and-set register. `written` is true if this operation wrote it. */
   | { readonly ver: number; readonly value: string | null; readonly written: boolean }
-  | { readonly list: readonly string[] };
+  | { readonly list: readonly string[] }
+  /** The result of `delete` and `compareAndSet`. It is always true for `set`, `enter` and `leave`. */
+  | { readonly applied: boolean };
 
 export interface Operation {
   readonly id: string;

@@ -15,9 +15,9 @@ export interface ErasedEvent {
   readonly answeredAt: number;
 }
 
-export type KeyKind = 'once' | 'bound' | 'cas' | 'list';
+export type KeyKind = 'once' | 'bound' | 'cas' | 'list' | 'value' | 'mutex';
 
-const KINDS: Readonly<Record<string, KeyKind>> = { o: 'once', b: 'bound', c: 'cas', l: 'list' };
+const KINDS: Readonly<Record<string, KeyKind>> = { o: 'once', b: 'bound', c: 'cas', l: 'list', v: 'value', m: 'mutex' };
 
 /** The first letter of a key determines its kind. */
 export function kindOf(key: string): KeyKind {
@@ -84,6 +84,37 @@ export function casModel(operations: readonly Operation[]): RegisterModel<Versio
     keyOf: ({ ver, value }) => `${ver} ${value ?? ''}`,
   };
 }
+
+/**
+ * The model of a `kv` key. A write without an answer counts even if its value was never seen, because it can explain
+ * the result of a `delete` or a `compareAndSet`.
+ */
+export const valueModel: RegisterModel<string | null, Event> = {
+  initial: null,
+  apply(event, state) {
+    if ('erases' in event) return undefined;
+    const { id, action, answeredAt, result } = event;
+    const isRefused = action.kind === 'compareAndSet' && action.expected !== state;
+    const after = action.kind === 'get' || isRefused ? state : action.kind === 'delete' ? null : id;
+    if (result === null) return answeredAt === Infinity && after === state ? undefined : after;
+    if ('value' in result) return result.value === state ? after : undefined;
+    return 'applied' in result && result.applied === (after !== state) ? after : undefined;
+  },
+  keyOf: (state) => state ?? '',
+};
+
+/**
+ * The model of an exclusive lock. The state is the highest token, so a holder cannot leave after another has entered.
+ */
+export const mutexModel: RegisterModel<number, Event> = {
+  initial: -Infinity,
+  apply(event, state) {
+    if ('erases' in event || !('token' in event.action) || event.result === null) return undefined;
+    const { kind, token } = event.action;
+    return (kind === 'enter' ? token > state : token === state) ? token : undefined;
+  },
+  keyOf: String,
+};
 
 function seenIn(operations: readonly Operation[]): ReadonlySet<string | null> {
   return new Set(operations.flatMap(({ result }) => (result !== null && 'value' in result ? [result.value] : [])));

@@ -10,7 +10,7 @@ import type { KeyKind } from './registers.ts';
 export type Fault = 'none' | 'lost' | 'twice' | 'stale';
 
 export interface SyntheticOptions {
-  readonly kind: KeyKind;
+  readonly kind: Exclude<KeyKind, 'value' | 'mutex'>;
   readonly clients: number;
   readonly operations: number;
   readonly fault: Fault;
@@ -121,9 +121,7 @@ function isAccepted(action: Action, list: readonly string[]): boolean {
       return action.ver === list.length;
     case 'append':
       return true;
-    case 'get':
-    case 'casRead':
-    case 'readList':
+    default:
       return false;
   }
 }

@@ -241,7 +241,8 @@ function samplesFor({ node }: Quorate): unknown[] {
     ),
   ];
   const calls = [
-    { kind: 'keys', selector: { kind: 'prefix', prefix: key.value }, from: 0 },
+    { kind: 'page', from: '', to: '\xff', limit: 10 },
+    { kind: 'entry', key: key.value },
     { kind: 'watch', pid: peer, id: 1, selector: { kind: 'key', key: key.value }, entriesMax: 10 },
   ];
   return [

@@ -56,6 +56,7 @@ function casts(pid: Pid): ClusterCast[] {
 
 function peerMessages({ node: name }: Pid, config: ClusterConfig): PeerMessage[] {
   const { cluster, epoch, members } = config;
+  const mark = { id: 'an id', run: 'a run', generation: 1, changes: 2 };
   const status: NodeStatus = {
     name,
     id: 'an id',
@@ -68,6 +69,7 @@ function peerMessages({ node: name }: Pid, config: ClusterConfig): PeerMessage[]
     epoch,
     syncedEpoch: 0,
     lostEpoch: 0,
+    log: { ...mark, found: 1 },
     trouble: { kind: 'failed', detail: 'none' },
     isStopping: false,
     seesQuorum: true,
@@ -82,9 +84,9 @@ function peerMessages({ node: name }: Pid, config: ClusterConfig): PeerMessage[]
   const ballot = { epoch, round: 100, proposer: 7 };
   const value = nextConfig(config, { kind: 'destroy', bucket: 'old' });
   return [
-    { kind: 'status', status, answers: 0, config: null, knows: [name] },
+    { kind: 'status', status, answers: 0, config: null, knows: [name], marks: [mark] },
     { kind: 'voted', epoch, ballot, vote: { promised: ballot, acceptedAt: ballot, accepted: value } },
     { kind: 'vote', value, epoch, ballot },
-    { kind: 'status', config: value, status: { ...status, cluster }, answers: 0, knows: [] },
+    { kind: 'status', config: value, status: { ...status, cluster }, answers: 0, knows: [], marks: [] },
   ];
 }

@@ -9,6 +9,7 @@ import { readKeysPage, writeKeysPage } from '../../kv/bucket/listing-pages.ts';
 import { unlessUnreadable } from '../../kv/errors.ts';
 import { decodeKey } from '../../kv/key.ts';
 import { readPage } from '../../kv/membership/transfer-client.ts';
+import { ALL_KEYS } from '../../kv/order.ts';
 import { ZERO } from '../../kv/paxos/ballot.ts';
 import type { Cell, Key, KeyedEntry } from '../../kv/paxos/messages.ts';
 import { writeEntry } from '../../kv/storage/entry-fields.ts';
@@ -61,8 +62,8 @@ function answers(
 export function createLists(): Target {
   return answers(
     'lists of keys',
-    (entries) => writeKeysPage({ next: 1, entries }, null),
-    (bytes) => readKeysPage(bytes).entries,
+    (entries) => writeKeysPage({ next: ALL_KEYS.to, entries }),
+    (bytes) => readKeysPage(bytes, ALL_KEYS).entries,
   );
 }
 

@@ -38,3 +38,8 @@ function listen(port: number): Promise<Server | null> {
 function close(server: Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }
+
+/** A node name that seems to belong to the loopback interface of another machine, so that no instance dials it. */
+export async function unreachableName(): Promise<string> {
+  return `quorate-${await freePort()}-00000000_apart@127.0.0.1`;
+}

@@ -3,16 +3,17 @@
  * with `CI=true`, where they fail.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { Redis as ioredis } from 'ioredis';
 import * as redis from 'redis';
-import type { BackendHost } from '../../kv/backends/backend.ts';
 import { openRedis, type RedisBackend } from '../../kv/backends/redis/backend.ts';
+import type { RedisHost } from '../../kv/backends/redis/membership.ts';
 import { LocalNode, QuorateError } from '../../runtime/index.ts';
 import { realEnv } from '../../runtime/internal.ts';
+import { temporaryDirectory } from './directories.ts';
 import { startProgram, type Owner, type Program } from './programs.ts';
 import { freePort } from './ports.ts';
 
@@ -86,6 +87,11 @@ export class RedisServerProgram {
     return `redis://127.0.0.1:${this.port}`;
   }
 
+  /** The directory of the append-only files. */
+  get files(): string {
+    return join(this.#directory, 'appendonlydir');
+  }
+
   async begin(): Promise<void> {
     const at = ['--port', String(this.port), '--bind', '127.0.0.1', '--dir', this.#directory];
     this.#program = startProgram(this.#test, this.#name, [...at, ...DURABLE_SETTINGS, ...this.#settings]);
@@ -112,9 +118,19 @@ export class RedisServerProgram {
     await this.#program.ended();
   }
 
+  /** Copies the files. Returns a function that gives the copy to `target`, which must not be running then. */
+  backUp(target: RedisServerProgram = this): () => void {
+    const backup = temporaryDirectory();
+    cpSync(this.files, backup, { recursive: true });
+    return () => {
+      target.loseFiles();
+      cpSync(backup, target.files, { recursive: true });
+    };
+  }
+
   /** Deletes the server's persisted data. */
   loseFiles(): void {
-    rmSync(join(this.#directory, 'appendonlydir'), { recursive: true, force: true, maxRetries: 10 });
+    rmSync(this.files, { recursive: true, force: true, maxRetries: 10 });
   }
 }
 
@@ -124,8 +140,13 @@ export function startServers(test: Owner, count = 3, name?: string): Promise<Red
 
 export interface Instance {
   readonly backend: RedisBackend;
-  /** The warnings and data losses that the backend has reported to its host. */
-  readonly reported: { readonly warnings: string[]; dataLosses: number };
+  /** What the backend has reported to its host. */
+  readonly reported: {
+    readonly warnings: string[];
+    readonly recoveries: number[];
+    dataLosses: number;
+    startSteps: number;
+  };
 }
 
 export interface InstanceOptions {
@@ -140,8 +161,8 @@ export async function openInstance(
   urls: readonly string[],
   { client = 'redis', namespace = 'test' }: InstanceOptions = {},
 ): Promise<Instance> {
-  const reported = { warnings: [] as string[], dataLosses: 0 };
-  const host: BackendHost = {
+  const reported = { warnings: [] as string[], recoveries: [] as number[], dataLosses: 0, startSteps: 0 };
+  const host: RedisHost = {
     env: realEnv,
     namespace,
     load: (name) =>
@@ -150,6 +171,8 @@ export async function openInstance(
         : Promise.reject(new QuorateError('module_not_found', name)),
     onOutageChange: () => undefined,
     onDataLost: () => (reported.dataLosses += 1),
+    onRecovery: (sinceMs) => reported.recoveries.push(sinceMs),
+    onStartProgress: () => (reported.startSteps += 1),
     warn: (detail) => reported.warnings.push(detail),
   };
   const node = await LocalNode.start({ threads: 0, logger: false });

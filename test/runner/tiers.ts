@@ -42,12 +42,11 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
 export const RUN_ALONE: readonly string[] = [
   'deployments/',
   'faults/faults.soak',
-  'kv/coordination/cron/outages.int',
-  'kv/coordination/leases/stalls.int',
   'kv/coordination/locks/os-processes.int',
   'kv/coordination/singletons/os-processes.int',
   'kv/membership/os-processes.int',
   'kv/tools/dashboard/browser.int',
+  'kv/tools/dashboard/incident.int',
   'kv/tools/cli/tour.int',
 ];
 

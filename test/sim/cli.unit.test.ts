@@ -4,7 +4,7 @@ import { describe, it } from 'node:test';
 import { describeKnobs, readKnobs, readOptions, UsageError } from './cli/options.ts';
 import { compareTwice } from './cli/recording.ts';
 import { shrink } from './cli/shrink.ts';
-import { CORE_SCENARIOS } from './core-scenarios.ts';
+import { WALK_SCENARIO } from './directed/scenario.ts';
 import { findScenarios, SCENARIOS } from './scenarios.ts';
 import type { Knobs, Scenario, ScenarioReport } from './scenario.ts';
 
@@ -26,8 +26,8 @@ function printing(line: () => string): Scenario {
 
 describe('the command line of the simulator', () => {
   it('parses a scenario name with an optional mode and seed, and rejects invalid options', () => {
-    const { name, mode, seed } = readOptions(['losing/c1p1k1', 'record', '7']);
-    assert.deepEqual([name, mode, seed], ['losing/c1p1k1', 'record', 7]);
+    const { name, mode, seed } = readOptions(['cluster/restarts', 'record', '7']);
+    assert.deepEqual([name, mode, seed], ['cluster/restarts', 'record', 7]);
     assert.deepEqual([readOptions(['all', '9']).mode, readOptions(['all', '9']).seed], ['void', 9]);
     assert.throws(() => readOptions(['all', 'rewind']), UsageError);
     assert.throws(() => readOptions(['all', '--seeds', 'many']), UsageError);
@@ -51,7 +51,7 @@ describe('the command line of the simulator', () => {
 
 describe('a recording', () => {
   it('has the same events when it is replayed', async () => {
-    for (const scenario of CORE_SCENARIOS) assert.equal(await compareTwice(scenario, 17), null, scenario.name);
+    assert.equal(await compareTwice(WALK_SCENARIO, 17), null);
   });
 
   it('reports the first event that does not depend on the seed alone', async () => {

@@ -1,23 +1,62 @@
-/** Checks that the cluster simulation finds a violation when a negative control disables a rule. */
+/** Checks that the cluster simulation finds the expected violation when a negative control disables a rule. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isSoak } from '../kit/soak.ts';
-import { CLUSTER_CONTROLS } from './cluster/controls.ts';
-import type { Scenario } from './scenario.ts';
-import { firstViolation, SCENARIOS } from './whole-nodes.ts';
+import { CATCHES, type Catch } from './cluster/control-catches.ts';
+import { findCatchingSeed } from './cluster/control-search.ts';
+import { CLUSTER_CONTROLS, type ClusterControl } from './cluster/controls.ts';
+import { SMALL_LIMITS } from './cluster/small-limits.ts';
+import { patchedModules } from './cluster/system.ts';
+import type { Scenario, ScenarioReport } from './scenario.ts';
+import { SCENARIOS } from './scenarios.ts';
 
-/**
- * Controls that need more seeds are run by hand: `npm run sim -- cluster/onlookers --off disputes-stand --seeds 1000`.
- */
-const CONTROL_SEEDS_MAX = 60;
+/** The bound of the search after a seed has shifted. */
+const SEEDS_MAX = 1000;
+/** So few seeds catch this control that it is run by hand: `npm run sim -- SCENARIO --off NAME --seeds 1000`. */
+const MANUAL = 'disputes-stand';
+/** The controls that also run outside of the soak tier: one of Paxos mode, and the numbered rules of Postgres mode. */
+const isQuick = ({ name, rule }: ClusterControl): boolean =>
+  name === 'votes-unsaved' || (name.startsWith('postgres-') && /^\d/.test(rule));
 
-describe('the cluster simulation', () => {
-  const controls = CLUSTER_CONTROLS.filter(({ seedsMax }) => seedsMax <= CONTROL_SEEDS_MAX);
-  const quick = controls.filter(({ seedsMax }) => seedsMax <= 20).slice(0, 1);
-  for (const control of isSoak ? controls : quick) {
-    it(`finds a violation within ${control.seedsMax} seeds of ${control.scenario} without the rule: ${control.rule}`, async () => {
-      const scenario = SCENARIOS.find(({ name }) => name === control.scenario) as Scenario;
-      assert.notEqual(await firstViolation(scenario, control.seedsMax, control.name, control.seedFrom), null);
+describe('the negative controls of the cluster simulation', () => {
+  it('patch text that occurs once in the library', () => {
+    for (const { replacements } of CLUSTER_CONTROLS)
+      assert.ok(patchedModules([...replacements, ...SMALL_LIMITS]).size > 0);
+  });
+
+  it('each have an expected violation', () => {
+    const names = CLUSTER_CONTROLS.map(({ name }) => name).filter((name) => name !== MANUAL);
+    assert.deepEqual(Object.keys(CATCHES).toSorted(), names.toSorted());
+  });
+
+  for (const control of CLUSTER_CONTROLS) {
+    const { name, scenario, rule } = control;
+    if (isSoak ? name === MANUAL : !isQuick(control)) continue;
+    it(`${name} is caught in ${scenario}: ${rule}`, async (t) => {
+      const expected = CATCHES[name] as Catch;
+      const found = SCENARIOS.find((one) => one.name === scenario) as Scenario;
+      const seed = await findCatchingSeed(found, name, expected, SEEDS_MAX);
+      assert.ok(seed !== null, `None of ${SEEDS_MAX} seeds causes a violation that matches ${expected.violation}.`);
+      if (seed !== expected.seed) t.diagnostic(`Set the seed of ${name} to ${seed} in control-catches.ts.`);
     });
   }
+});
+
+describe('the search for a seed that catches a control', () => {
+  const violations: Record<number, string> = { 2: 'a timeout', 4: 'two holders', 9: 'two holders' };
+  const scenario = { run: async (seed: number) => ({ violation: violations[seed] ?? null }) as ScenarioReport };
+  const search = (seed: number, seedsMax: number): Promise<number | null> =>
+    findCatchingSeed(scenario, 'control', { seed, violation: /two holders/ }, seedsMax);
+
+  it('tries the remembered seed first', async () => {
+    assert.equal(await search(9, 5), 9);
+  });
+
+  it('goes on after a shifted seed, and ignores other violations', async () => {
+    assert.equal(await search(7, 5), 4);
+  });
+
+  it('ends at its bound', async () => {
+    assert.equal(await search(2, 3), null);
+  });
 });

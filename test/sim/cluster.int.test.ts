@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { compareTwice } from './cli/recording.ts';
+import { readRegressionSeeds } from './cli/regression-seeds.ts';
 import { createClusterScenario, CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { loadSystem } from './cluster/system.ts';
-import { firstViolation, SCENARIOS } from './whole-nodes.ts';
+import { firstViolation, SCENARIOS } from './scenarios.ts';
 import type { Scenario } from './scenario.ts';
-import { unlessSoak } from '../kit/soak.ts';
+import { isSoak, unlessSoak } from '../kit/soak.ts';
 
 /** The number of seeds per scenario. For a longer run, use `npm run sim -- cluster --seeds 1000`. */
 const SEEDS = 2;
@@ -24,6 +25,16 @@ describe('a simulated cluster', () => {
       assert.equal(await compareTwice(scenario, 17), null);
     });
   }
+
+  it('passes the regression seeds in seeds.txt', async () => {
+    // The seeds of cluster scenarios are slow, so only the soak tier runs them.
+    const known = readRegressionSeeds().filter(({ scenario }) => isSoak || !scenario.startsWith('cluster/'));
+    assert.ok(known.length > 0);
+    for (const { scenario, seed, knobs } of known) {
+      const report = await SCENARIOS.find(({ name }) => name === scenario)?.run(seed, { print: null, knobs });
+      assert.equal(report?.violation, null, `${scenario} ${seed}`);
+    }
+  });
 
   it('has different events for the same seed if the library calls Math.random', async () => {
     const replacement = {

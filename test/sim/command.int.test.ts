@@ -33,21 +33,21 @@ describe('the simulator CLI', () => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-sim-test-'));
     try {
       const file = join(directory, 'events');
-      assert.equal(run('losing/c2p2k2', 'record', '3', '--file', file).code, 0);
-      assert.equal(run('losing/c2p2k2', 'replay', '--file', file).code, 0);
+      assert.equal(run('protocol', 'record', '3', '--file', file).code, 0);
+      assert.equal(run('protocol', 'replay', '--file', file).code, 0);
       const lines = readFileSync(file, 'utf8').split('\n');
-      lines[40] = 'what did not happen';
+      lines[20] = 'what did not happen';
       writeFileSync(file, lines.join('\n'));
-      const { code, err } = run('losing/c2p2k2', 'replay', '--file', file);
+      const { code, err } = run('protocol', 'replay', '--file', file);
       assert.equal(code, 1);
-      assert.match(err, /event 40 .*\n.*what did not happen/);
+      assert.match(err, /event 20 .*\n.*what did not happen/);
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
   });
 
   it('exits with code 1 on a violation, and prints commands that replay the original and the shrunk run', () => {
-    const { code, err } = run('one-configuration', '--off', 'no-promise-check', '--seeds', '100');
+    const { code, err } = run('protocol', '--off', 'no-promise-check', '--seeds', '100');
     assert.equal(code, 1);
     const replay = /replay: npm run sim -- (.*)/g;
     const commands = [...err.matchAll(replay)].map(([, command = '']) => command.split(' '));
@@ -57,18 +57,18 @@ describe('the simulator CLI', () => {
   });
 
   it('prints the result as JSON with --json', () => {
-    const result = JSON.parse(run('shuffling/c1p1k1', '--seeds', '3', '--json').out) as Record<string, unknown>;
-    assert.deepEqual([result['ok'], result['scenario'], result['seeds']], [true, 'shuffling/c1p1k1', 3]);
+    const result = JSON.parse(run('protocol', '--seeds', '3', '--json').out) as Record<string, unknown>;
+    assert.deepEqual([result['ok'], result['scenario'], result['seeds']], [true, 'protocol', 3]);
   });
 
   it('exits with code 2 on invalid arguments', () => {
     assert.equal(run('no/such/scenario').code, 2);
     assert.equal(run('all', '--seeds', 'x').code, 2);
-    assert.equal(run('everything', '--off', 'no-such-control').code, 2);
+    assert.equal(run('protocol', '--off', 'no-such-control').code, 2);
   });
 
   it('soaks until it receives SIGTERM, and then prints a summary', async () => {
-    const child = spawn(process.execPath, [MAIN, 'soak', 'shuffling'], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, [MAIN, 'soak', 'protocol'], { stdio: ['ignore', 'pipe', 'inherit'] });
     let out = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       if (out === '') child.kill('SIGTERM');

@@ -9,11 +9,8 @@ export class History {
   readonly #operations = new Map<Key, HistoryOperation[]>();
   #stamp = 0;
 
-  /**
-   * Records the start of an operation. For an erase, `target` is the id of the operation that created the incarnation.
-   * For a compare-and-set, `expected` is the value that was read.
-   */
-  call(key: Key, id: number, kind: HistoryOperation['kind'], target = -1, expected?: Value): HistoryOperation {
+  /** Records the start of an operation. For an erase, `target` is the id of the operation that created the key. */
+  call(key: Key, id: number, kind: HistoryOperation['kind'], target = -1): HistoryOperation {
     const operation: HistoryOperation = {
       id,
       kind,
@@ -21,7 +18,6 @@ export class History {
       calledAt: ++this.#stamp,
       answeredAt: Infinity,
       result: undefined,
-      ...(expected === undefined ? {} : { expected }),
     };
     this.#of(key).push(operation);
     return operation;

@@ -1,6 +1,6 @@
 /**
  * Checks the invariants of the protocol (PROTOCOL.md, 9). The checker sees every offer, acceptance, observation and
- * configuration, and throws a `Violation` at the first one that breaks an invariant. histories.ts checks the results
+ * configuration, and throws a `Violation` at the first one that breaks an invariant. history.ts checks the results
  * that clients see.
  */
 import { historyOf, newestChange } from '../../kv/paxos/change.ts';
@@ -71,8 +71,6 @@ export class Invariants {
   readonly #ballots = new Map<string, unknown>();
   readonly #observers = new Map<string, Set<string>>();
   readonly #purged = new Map<Key, Ballot>();
-  /** The incarnations for which an erase has been proposed, as the key followed by the ballot. */
-  readonly #erased = new Set<string>();
 
   /** Records a decided configuration. */
   onConfig(config: Config): void {
@@ -120,12 +118,6 @@ export class Invariants {
     const count = members.filter(({ id }) => observers.has(id)).length;
     if (count < quorumSize(size))
       throw new Violation(`an erase of ${key} was proposed with only ${count} observations`);
-    this.#erased.add(`${key} ${describeBallot(life)}`);
-  }
-
-  /** Whether an erase of this incarnation may have taken effect, or may still do so. */
-  isErasable(key: Key, life: Ballot): boolean {
-    return this.#erased.has(`${key} ${describeBallot(life)}`);
   }
 
   onObservation(key: Key, life: Ballot, member: Member): void {
@@ -179,7 +171,7 @@ export class Invariants {
       throw new Violation(`${acceptor.me.name} accepted ${request.key} without promising the next ballot`);
   }
 
-  /** Records an acceptance that has taken effect. For a durable member, that happens when the acceptance is synced. */
+  /** Records an acceptance. */
   onAccepted(key: Key, entry: Entry, member: Member): void {
     if (isZero(entry.acceptedAt) || entry.acceptedEpoch === 0) return;
     const offered = this.#offered.get(offerName(key, entry.acceptedAt, entry.fast));

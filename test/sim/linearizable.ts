@@ -13,12 +13,10 @@ export type Value = readonly number[] | null;
 
 export interface HistoryOperation {
   readonly id: number;
-  /** `cas` appends only if the list equals `expected`. `lost` means that all members lost their state. */
-  readonly kind: 'put' | 'change' | 'extend' | 'cas' | 'read' | 'erase' | 'lost';
+  /** `lost` means that all members lost their state. */
+  readonly kind: 'put' | 'change' | 'extend' | 'read' | 'erase' | 'lost';
   /** For an erase, the id of the operation that created the incarnation. */
   readonly target: number;
-  /** For `cas`, the value that was read. */
-  readonly expected?: Value;
   readonly calledAt: number;
   /** Infinity if the operation has no result. */
   answeredAt: number;
@@ -38,11 +36,6 @@ function apply(operation: HistoryOperation, state: Value): Step {
     case 'change':
     case 'extend': {
       if (operation.kind === 'extend' && state === null) return { state, result: null };
-      const next = [...(state ?? []), operation.id];
-      return { state: next, result: next };
-    }
-    case 'cas': {
-      if (!sameValue(state, operation.expected ?? null)) return { state, result: state };
       const next = [...(state ?? []), operation.id];
       return { state: next, result: next };
     }

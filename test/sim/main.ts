@@ -2,9 +2,9 @@
  * The entry point of the deterministic simulator: `npm run sim -- [NAME|all] [void|record|replay] [SEED]`. The same
  * seed produces the same run on every machine.
  *
- * - The files in this directory simulate the pure protocol cores (world.ts), and check PROTOCOL.md, 9.
  * - `cluster/` simulates complete nodes, and `redis/` and `postgres/` simulate the external backends.
- * - `directed/` runs handwritten schedules, and `exhaustive/` visits every state of small scenarios.
+ * - `directed/` runs the pure protocol cores through handwritten and random schedules, and `exhaustive/` visits every
+ *   state of small scenarios. Both check PROTOCOL.md, 9.
  * - `controls/` disables rules of the protocol, to show that these checks detect the resulting bugs.
  */
 import { CLUSTER_CONTROLS } from './cluster/controls.ts';
@@ -16,7 +16,6 @@ import { readOptions, USAGE, UsageError } from './cli/options.ts';
 import { record, replay } from './cli/recording.ts';
 import { soak } from './cli/soak.ts';
 import { runScenarios } from './cli/run-seeds.ts';
-import type { Control } from './controls/control.ts';
 import type { SimOptions } from './cli/options.ts';
 
 async function main(args: readonly string[]): Promise<number> {
@@ -59,28 +58,17 @@ function list(options: SimOptions): number {
 }
 
 function listControls(options: SimOptions): number {
-  const clusterControls = CLUSTER_CONTROLS.map((control): Control => {
-    const { name, rule, scenario, seedsMax, seedFrom = 1 } = control;
-    return { name, rule, seeds: { scenario, most: seedFrom - 1 + seedsMax }, replacements: [] };
-  });
-  const controls = [...CONTROLS, ...clusterControls];
-  if (options.json) {
-    const list = controls.map(({ name, rule, seeds = null }) => ({
-      name,
-      rule,
-      seeds,
-      script: scriptFor(name)?.story ?? null,
-    }));
-    return print(JSON.stringify(list));
-  }
-  return print(controls.map(describeControl).join('\n'));
-}
-
-function describeControl({ name, rule, seeds }: Control): string {
-  const ways: string[] = [];
-  if (seeds !== undefined) ways.push(`within ${seeds.most} seeds of ${seeds.scenario}`);
-  if (scriptFor(name) !== undefined) ways.push('by a directed script');
-  return `${name.padEnd(26)} ${rule}\n${' '.repeat(27)}caught ${ways.join(', and ')}`;
+  const controls = [
+    ...CONTROLS.map(({ name, rule }) => {
+      return { name, rule, caught: scriptFor(name) === undefined ? 'by seeds of protocol' : 'by a directed script' };
+    }),
+    ...CLUSTER_CONTROLS.map(({ name, rule, scenario }) => ({ name, rule, caught: `by seeds of ${scenario}` })),
+  ];
+  if (options.json) return print(JSON.stringify(controls));
+  const lines = controls.map(
+    ({ name, rule, caught }) => `${name.padEnd(26)} ${rule}\n${' '.repeat(27)}caught ${caught}`,
+  );
+  return print(lines.join('\n'));
 }
 
 function print(text: string): number {

@@ -2,15 +2,19 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 
 /**
- * Replaces text in a file. The text must occur exactly once, so that a change to the library cannot silently turn a
- * control into a no-op.
+ * Returns the source of the file at `path` with some text replaced. The text must occur exactly once, so that a change
+ * to the library cannot silently turn a control into a no-op.
  */
-export function replaceOnce(path: string, from: string, to: string): void {
-  const parts = readFileSync(path, 'utf8').split(from);
+export function replacedOnce(path: string, source: string, from: string, to: string): string {
+  const parts = source.split(from);
   if (parts.length !== 2) {
     throw new Error(
       `The text to replace occurs ${parts.length - 1} times in ${path}, but must occur once. Update the patch: ${from}`,
     );
   }
-  writeFileSync(path, parts.join(to));
+  return parts.join(to);
+}
+
+export function replaceOnce(path: string, from: string, to: string): void {
+  writeFileSync(path, replacedOnce(path, readFileSync(path, 'utf8'), from, to));
 }

@@ -7,7 +7,7 @@
 
 /**
  * The numeric settings of a run, which `--set` overrides and shrinking lowers. A setting is either a parameter such as
- * `loss`, or a switch such as `op3`, where 0 removes one planned operation or fault.
+ * `moves`, or a switch such as `op3`, where 0 removes one planned operation or fault.
  */
 export type Knobs = Readonly<Record<string, number>>;
 
@@ -36,8 +36,6 @@ export interface Scenario {
   /** A name such as `group/variant`. */
   readonly name: string;
   readonly about: string;
-  /** Set if the scenario is broken on purpose, and passes only when it finds a violation. */
-  readonly mustFail?: true;
   /** When several scenarios run together, this divides the number of seeds of a slow scenario. Default: 1. */
   readonly oneIn?: number;
   run(seed: number, options: ScenarioOptions): Promise<ScenarioReport>;

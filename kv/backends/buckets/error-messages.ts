@@ -7,10 +7,13 @@ export const EXTERNAL_ERRORS = {
     'backend_unavailable',
     'startQuorate could not use <backend> within <timeoutMs> ms: <why>. Check the server and the option <backend>.',
   ],
-  invalid_backend_url: ['badarg', 'startQuorate: <argument> must be <expected>.'],
-  lifetime_key_unsupported: [
-    'invalid_value',
-    'The lifetime key is not available in Postgres and Redis mode. Use ttlMs, or pid or node of this instance.',
+  store_missing: [
+    'backend_unavailable',
+    'No application has used the namespace <namespace> on this <backend> yet. Check the URL and QUORATE_NAMESPACE.',
+  ],
+  store_outdated: [
+    'backend_unavailable',
+    'The namespace <namespace> on this <backend> has the format of an earlier release. Upgrade the application first.',
   ],
   lifetime_on_other_node: [
     'invalid_value',

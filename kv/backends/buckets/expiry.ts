@@ -5,19 +5,23 @@
  */
 import { isPid, type Down, type Env, type Pid, type Ref, type Self, type TimerHandle } from '../../../runtime/index.ts';
 import { onAbort } from '../../../runtime/internal.ts';
-import { KEEP, registerKey, type RegisterChange } from '../registers.ts';
+import { ALL_KEYS, type KeyRange } from '../../order.ts';
+import { bytesOf, KEEP, registerKey, termIn, type RegisterChange } from '../registers.ts';
 import { asStoreError, StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { pause } from '../../waiting.ts';
 import type { Needs } from '../../bucket/context.ts';
 import type { ExternalKeys, KeysPage } from './keys.ts';
-import type { ExternalStore } from '../../node/instances/store.ts';
+import type { BucketHost } from './contents.ts';
 import type { StoredCell } from './stored-cell.ts';
 
 const RETRY_MS = 100;
+/** A watched key that is bound to another key is read at this interval. */
+const PARENT_POLL_MS = 1000;
 /** A sweep reads the whole bucket, so the pause after it is at least this many times its duration. */
 const SWEEP_PAUSES = 50;
+const SWEPT_AT_ONCE = 500;
 
 interface Owner {
   readonly monitor: Ref;
@@ -28,7 +32,7 @@ export class Expiry {
   readonly #self: Self;
   readonly #shared: Needs<'bucket' | 'env' | 'learner' | 'sweepTimes'>;
   readonly #env: Env;
-  readonly #store: ExternalStore;
+  readonly #store: BucketHost;
   readonly #keys: ExternalKeys;
   /** The processes of this node that keys are bound to, by the key of their pid. */
   readonly #owners = new Map<string, Owner>();
@@ -40,7 +44,7 @@ export class Expiry {
   constructor(
     self: Self,
     shared: Needs<'bucket' | 'env' | 'learner' | 'sweepTimes'>,
-    store: ExternalStore,
+    store: BucketHost,
     keys: ExternalKeys,
   ) {
     this.#self = self;
@@ -50,7 +54,7 @@ export class Expiry {
     this.#keys = keys;
     for (const [key, pid] of store.owners.get(shared.bucket) ?? []) this.#setOwner(key, pid);
     store.owners.set(shared.bucket, this.#ownerOf);
-    const unsubscribe = store.instances.onLeaseEnd((ended) => {
+    const unsubscribe = store.onLeaseEnd((ended) => {
       for (const [key, { lease }] of this.#watched) if (lease === ended) void this.refresh(key);
     });
     onAbort(self.signal, () => {
@@ -74,7 +78,8 @@ export class Expiry {
     this.#watched.get(key)?.timer?.cancel();
     this.#watched.delete(key);
     if (bind === null || this.#shared.learner?.isSelected(key) !== true) return;
-    const dueMs = (bind.until ?? Infinity) - this.#env.systemTime();
+    const expiresMs = (bind.until ?? Infinity) - this.#store.backend.systemTime();
+    const dueMs = bind.key === null ? expiresMs : Math.min(expiresMs, PARENT_POLL_MS);
     const timer =
       dueMs === Infinity ? null : this.#env.setTimer(Math.max(1, dueMs), () => void this.refresh(key), true);
     this.#watched.set(key, { lease: stored?.lease ?? null, timer });
@@ -128,22 +133,22 @@ export class Expiry {
   async #sweepIfDue(intervalMs: number): Promise<void> {
     const { backend } = this.#store;
     const turn = registerKey('sweep', '$sweep', 'bucket', this.#shared.bucket);
-    const startedMs = this.#env.systemTime();
-    const claim: RegisterChange = (next) => (Number(next?.value ?? 0) > startedMs ? KEEP : startedMs + intervalMs);
+    const startedMs = backend.systemTime();
+    const claim: RegisterChange = (next) => (Number(termIn(next)) > startedMs ? KEEP : bytesOf(startedMs + intervalMs));
     if (!(await backend.change(turn, claim)).isWritten) return;
-    for (let cursor: string | null = ''; cursor !== null && !this.#self.signal.aborted;) {
-      const page: KeysPage = await this.#keys.page(null, cursor);
+    for (let rest: KeyRange | null = ALL_KEYS; rest !== null && !this.#self.signal.aborted;) {
+      const page: KeysPage = await this.#keys.page(rest, SWEPT_AT_ONCE);
       const garbage = page.cells.filter(([, stored]) => this.#isGarbage(stored));
       await Promise.all(garbage.map(([key, stored]) => this.#keys.purge(key, stored)));
-      cursor = page.cursor;
+      rest = page.rest;
     }
-    const pauseMs = Math.min(SWEEP_PAUSES * (this.#env.systemTime() - startedMs), 60 * intervalMs);
-    if (pauseMs > intervalMs) await backend.change(turn, () => startedMs + pauseMs);
+    const pauseMs = Math.min(SWEEP_PAUSES * (backend.systemTime() - startedMs), 60 * intervalMs);
+    if (pauseMs > intervalMs) await backend.change(turn, () => bytesOf(startedMs + pauseMs));
   }
 
   /** A tombstone stays until watches have seen it. With a fencing record, it stays until the time in its lifetime. */
   #isGarbage({ cell, writtenMs }: StoredCell): boolean {
     const untilMs = cell.bind?.until ?? writtenMs + this.#shared.sweepTimes.settleAfterMs;
-    return !cell.live && untilMs <= this.#env.systemTime();
+    return !cell.live && untilMs <= this.#store.backend.systemTime();
   }
 }

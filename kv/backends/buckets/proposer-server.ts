@@ -3,7 +3,7 @@
  * the backend, and feeds the bucket's learner with the backend's hints.
  */
 import { Exit, isDown, type Down } from '../../../runtime/index.ts';
-import { innerOf, onAbort, reasonOf, tuple2 } from '../../../runtime/internal.ts';
+import { canonicalKey, innerOf, nameAtom, onAbort, reasonOf, tuple2 } from '../../../runtime/internal.ts';
 import {
   Next,
   type Call,
@@ -14,59 +14,66 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { replyTo } from '../../../supervisors/server/call.ts';
-import type { HintListener } from '../registers.ts';
-import { asStoreError } from '../../errors.ts';
-import { readChange, type Change } from '../../paxos/change.ts';
-import type { Key } from '../../paxos/messages.ts';
-import type { Operation } from '../../paxos/operation.ts';
-import { handleOrDrop } from '../../servers/casts.ts';
-import { isSelector, type Selector } from '../../selector.ts';
-import { isString, orNull, union, type Shape } from '../../servers/shape.ts';
-import { StoreServer } from '../../servers/store-server.ts';
-import { sizeOf } from '../../bucket/admission.ts';
-import type { BucketContext } from '../../bucket/context.ts';
-import type { CellPage, PageRequest } from '../../bucket/external.ts';
-import { withoutValue } from '../../bucket/listing-pages.ts';
+import type { BucketContext, LocalLearner } from '../../bucket/context.ts';
+import type { CellPage, Insertion, PageRequest } from '../../bucket/external.ts';
 import { ClientService } from '../../bucket/proposer/client-service.ts';
 import { OperationCounts } from '../../bucket/proposer/operation-counts.ts';
 import type { ProposerCall } from '../../bucket/proposer/proposer-server.ts';
-import { isCancelTerm, isRunTerm, type Settle, type Settled } from '../../bucket/requests.ts';
+import { isCancelTerm, isRunTerm, type OperationRequest, type Settle, type Settled } from '../../bucket/requests.ts';
+import { asStoreError } from '../../errors.ts';
+import type { Operation } from '../../paxos/operation.ts';
+import type { Selector } from '../../selector.ts';
+import { handleOrDrop } from '../../servers/casts.ts';
+import { isCount, isString, object, union, type Shape } from '../../servers/shape.ts';
+import { StoreServer } from '../../servers/store-server.ts';
+import { PROBE_KEY } from '../../storage/storable.ts';
+import type { HintListener } from '../registers.ts';
+import { CellContents } from './cell-contents.ts';
+import type { BucketHost, Contents } from './contents.ts';
 import { externalStoreError } from './error-messages.ts';
-import { Expiry } from './expiry.ts';
-import { ExternalKeys } from './keys.ts';
-import type { ExternalStore } from '../../node/instances/store.ts';
-import { decodeCell, fromRegisterKey, type StoredCell } from './stored-cell.ts';
+import { RegisterContents } from './register-contents.ts';
 
 export interface ProposerArgs {
   readonly shared: BucketContext;
-  readonly store: ExternalStore;
+  readonly store: BucketHost;
+  /** Whether the keys of the bucket are the backend's registers themselves. */
+  readonly holdsRegisters: boolean;
 }
 
 type ExternalCall =
   | ProposerCall
+  | Call<{ readonly kind: 'insertion' }, Insertion>
   /** The reply is null if the backend is unavailable. */
   | Call<PageRequest, CellPage | null>;
 
 const isAnyDown = isDown();
+/** A backend takes only keys that have a place in the order of keys. */
+const PROBE_TERM = canonicalKey(nameAtom('$probe'));
 
 export class ExternalProposerServer extends StoreServer<null, ExternalCall, never, ProposerArgs> {
   protected override readonly callShape: Shape = union({
     ready: {},
     view: {},
     metrics: {},
-    page: { selector: orNull(isSelector), cursor: isString },
+    insertion: {},
+    page: {
+      range: object({ from: isString, to: isString }),
+      limit: isCount,
+      valueBytes: (bytes) => Number(bytes) >= 0,
+    },
   });
   protected override readonly castShape: Shape = () => false;
   readonly #counts = new OperationCounts();
   readonly #cancelled = new WeakSet<Operation>();
   #shared!: BucketContext;
-  #store!: ExternalStore;
-  #keys!: ExternalKeys;
-  #expiry!: Expiry;
+  readonly #subscriptions = new Set<() => void>();
+  #store!: BucketHost;
+  #contents!: Contents;
   #clients!: ClientService;
-  #unsubscribe: (() => void) | null = null;
+  #learner: LocalLearner | null = null;
+  #prefixWatches = 0;
 
-  protected override begin({ shared, store }: ProposerArgs): InitResult<null> {
+  protected override begin({ shared, store, holdsRegisters }: ProposerArgs): InitResult<null> {
     const { self } = this;
     if (shared.run.ephemeral === true)
       return Next.fail(
@@ -74,9 +81,11 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
       );
     this.#store = store;
     this.#shared = shared;
-    this.#keys = new ExternalKeys(store, shared.bucket, shared.env, this.#onStored);
-    this.#expiry = new Expiry(self, shared, store, this.#keys);
-    const run = (operation: Operation): void => this.#inBackground(this.#run(operation));
+    this.#contents = holdsRegisters
+      ? new RegisterContents(shared, store.backend)
+      : new CellContents(self, shared, store);
+    const run = (operation: Operation, request: OperationRequest): void =>
+      void this.#run(operation, request).catch(this.#crash);
     this.#clients = new ClientService(
       { run, cancel: (operation) => void this.#cancelled.add(operation) },
       self,
@@ -86,8 +95,9 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
     store.buckets.add(shared.bucket);
     onAbort(self.signal, () => {
       store.buckets.delete(shared.bucket);
-      this.#unsubscribe?.();
+      for (const unsubscribe of this.#subscriptions) unsubscribe();
     });
+    this.#followWatches();
     return Next.ok(null);
   }
 
@@ -101,10 +111,12 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
         return Next.reply(null, null);
       case 'metrics':
         return Next.reply({ operations: this.#counts.list(), roundTripMs: 0, keys: 0, tombstones: 0 }, null);
+      case 'insertion':
+        return Next.reply({ sql: this.#store.backend.insertStatement ?? null }, null);
       case 'page':
-        this.#inBackground(
-          this.#page(call.selector, call.cursor).then((page) => self.signal.aborted || replyTo(self, from, page)),
-        );
+        this.#page(call)
+          .then((page) => self.signal.aborted || replyTo(self, from, page))
+          .catch(this.#crash);
         return Next.noreply(null);
     }
   }
@@ -124,88 +136,62 @@ export class ExternalProposerServer extends StoreServer<null, ExternalCall, neve
 
   #onDown(down: Down): CastResult<null> {
     if (this.#store.service.equals(down.object)) return Next.stop(Exit.shutdown, null);
-    this.#expiry.onDown(down);
+    this.#contents.onDown?.(down);
     return Next.noreply(null);
   }
 
-  #inBackground(work: Promise<unknown>): void {
-    work.catch((error: unknown) => this.self.signal.aborted || innerOf(this.self).end(reasonOf(error)));
-  }
+  readonly #crash = (error: unknown): void => {
+    if (!this.self.signal.aborted) innerOf(this.self).end(reasonOf(error));
+  };
 
-  async #run(operation: Operation): Promise<void> {
+  async #run(operation: Operation, request: OperationRequest): Promise<void> {
     const { env } = this.#shared;
     const startedMs = env.now();
-    const settled = await this.#apply(operation).catch((thrown: unknown): Settled => {
-      const error = asStoreError(thrown);
-      if (error.code === 'invalid_value') return { kind: 'refused', message: error.message };
-      if (error.outcome === 'not-applied' || operation.kind === 'read') return { kind: 'no_quorum' };
-      // The write may have bound the key to a process, which must then be monitored.
-      void this.#expiry.refresh(operation.key);
-      return { kind: 'unknown' };
-    });
+    let settled: Settled;
+    this.#followWatches();
+    operation.attempts = 1;
+    try {
+      const ordered = request.key === PROBE_KEY ? { ...request, key: PROBE_TERM } : request;
+      settled = await this.#contents.run(operation, ordered, () => this.#cancelled.has(operation));
+    } catch (thrown) {
+      const { code, message, outcome } = asStoreError(thrown);
+      const isUnknown = outcome !== 'not-applied' && operation.kind !== 'read';
+      settled = code === 'invalid_value' ? { kind: 'refused', message } : { kind: isUnknown ? 'unknown' : 'no_quorum' };
+    }
     this.#counts.add(operation, settled.kind, env.now() - startedMs);
     (operation.tag as Settle)(settled);
   }
 
-  async #apply(operation: Operation): Promise<Settled> {
-    const { key, deadlineMs, kind } = operation;
-    let hasRun = true;
-    const unlessCancelled: Change = (cell, b) => {
-      hasRun = !this.#cancelled.has(operation);
-      return (hasRun ? operation.change : readChange)(cell, b);
-    };
-    this.#followIfWatched();
-    operation.attempts = 1;
-    const { result, stored, isWritten } = await this.#keys.apply({
-      key,
-      deadlineMs,
-      bytes: sizeOf(operation),
-      change: kind === 'read' ? readChange : unlessCancelled,
-    });
-    const cell = stored?.cell ?? null;
-    // A claim uses this ballot to determine whether it has created the key.
-    if (isWritten && cell !== null) operation.ballot = cell.created;
-    return hasRun || isWritten ? { kind: 'ok', result, cell } : { kind: 'no_quorum' };
-  }
-
-  async #page(selector: Selector | null, cursor: string): Promise<CellPage | null> {
-    this.#followIfWatched();
-    const page = await this.#keys.page(selector, cursor).catch((error: unknown) => (asStoreError(error), null));
-    return page && { cells: page.cells.map(([key, { cell }]) => [key, withoutValue(cell)]), cursor: page.cursor };
+  #page(request: PageRequest): Promise<CellPage | null> {
+    this.#followWatches();
+    return this.#contents.page(request).catch((error: unknown) => (asStoreError(error), null));
   }
 
   /**
-   * Subscribes to the backend's change hints once the bucket is watched. A watch reads or lists after it has subscribed
-   * to the learner, so it misses no change if the hints start here.
+   * The learner may have restarted. A watch reads after it has subscribed, so it misses no change if hints start here.
    */
-  #followIfWatched(): void {
-    if (this.#shared.learner?.isWatched === true)
-      this.#unsubscribe ??= this.#store.backend.onChange(this.#keys.prefix, this.#onHint);
-  }
-
-  readonly #onHint: HintListener = (hint) => {
+  #followWatches(): void {
     const { learner } = this.#shared;
-    if (learner?.isWatched !== true) {
-      this.#unsubscribe?.();
-      this.#unsubscribe = null;
-      return;
-    }
-    if (hint === null) return learner.gap('restarted');
-    const key = fromRegisterKey(this.#keys.prefix, hint.key);
-    if (!learner.isSelected(key)) return;
-    if (hint.value === null) learner.onPurged(key);
-    else if (hint.value !== undefined) this.#onLearned(key, decodeCell(hint));
-    else void this.#expiry.refresh(key).then((stored) => stored && this.#onLearned(key, stored));
-  };
-
-  readonly #onStored = (key: Key, stored: StoredCell | null, isWritten: boolean): void => {
-    this.#expiry.followOwner(key, stored);
-    if (isWritten && stored !== null) this.#onLearned(key, stored);
-    else this.#expiry.followWatched(key, stored);
-  };
-
-  #onLearned(key: Key, stored: StoredCell): void {
-    this.#expiry.followWatched(key, stored);
-    this.#shared.learner?.onChosen(key, stored.cell);
+    if (learner === this.#learner) return;
+    for (const unsubscribe of this.#subscriptions) unsubscribe();
+    this.#learner = learner;
+    learner?.followWith((selector) => this.#follow(selector));
   }
+
+  #follow(selector: Selector): () => void {
+    if (this.self.signal.aborted) return () => undefined;
+    const prefixes = selector.kind === 'prefix' ? 1 : 0;
+    const end = this.#store.backend.onTopic(this.#contents.topicOf(selector, this.#prefixWatches), this.#onHint);
+    const unsubscribe = (): void => {
+      if (!this.#subscriptions.delete(unsubscribe)) return;
+      this.#prefixWatches -= prefixes;
+      end();
+    };
+    this.#prefixWatches += prefixes;
+    this.#subscriptions.add(unsubscribe);
+    return unsubscribe;
+  }
+
+  readonly #onHint: HintListener = (hint) =>
+    hint === null ? this.#shared.learner?.gap('restarted') : this.#contents.onHint(hint);
 }

@@ -1,76 +1,91 @@
-/** A connection to Postgres through the package `pg`. */
+/** Opens Postgres mode: it prepares the tables, and then makes exchanges over connections of the package `pg`. */
 import { hasCode } from '../../../runtime/index.ts';
+import { pause, within } from '../../waiting.ts';
+import type { Archive, BackendHost } from '../backend.ts';
+import { externalError } from '../buckets/error-messages.ts';
+import { postgresArchive } from './archive.ts';
+import { Client, type PgModule, type Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
-import type { Connection, Exchange, Reply } from './exchange.ts';
-import { CHANNEL, parseNotification, parseReply, POSTGRES_SCHEMA, renderExchange, type ResultRow } from './sql.ts';
+import type { Connect } from './exchange.ts';
+import { describeFailure, isRefusal } from './failures.ts';
+import { prepareNamespace } from './migration.ts';
+import { BUSY, prepareSchema } from './schema.ts';
+import type { PostgresSettings } from './settings.ts';
+import { callsIn, parseReply, renderExchange, type ResultRow } from './sql.ts';
 
-type Result<Row> = { readonly rows: Row[] };
-
-/** The part of `pg.Client` that is used, so that applications without `pg` do not need its types. */
-interface Client {
-  /** The id of the server process, as the server stated it at login. */
-  readonly processID: number;
-  readonly connection: { readonly stream: { destroy(): void } };
-  connect(): Promise<unknown>;
-  query<Row>(sql: string): Promise<Result<Row> | Result<Row>[]>;
-  on(event: 'error', listener: () => void): unknown;
-  on(event: 'notification', listener: (message: { processId: number; payload?: string }) => void): unknown;
+export interface OpeningHost extends Pick<BackendHost, 'env' | 'namespace' | 'load' | 'mustExist'> {
+  /** Aborts when the instance no longer wants to start. */
+  readonly signal: AbortSignal;
+  /** Called while a migration continues. */
+  onProgress(): void;
+  /** Called once, when the tables have been found. */
+  onSchema(schema: string, archive: Archive): void;
 }
 
-export interface PgModule {
-  readonly Client: new (config: { connectionString: string; fallback_application_name: string }) => Client;
+/** A start fails if it has made no progress for this long. */
+const START_MS = 10_000;
+const RETRY_MS = 200;
+
+/**
+ * Only the start looks for the tables. If they are missing later, they are not created. Rejects with
+ * `backend_unavailable`, `module_not_found`, or `module_failed` if `pg` is broken.
+ */
+export async function connectToPostgres(settings: PostgresSettings, host: OpeningHost): Promise<Connect> {
+  const pg = await loadPg(host);
+  const schema = await prepare(pg, settings, host);
+  host.onSchema(
+    schema,
+    postgresArchive(() => new Client(pg, settings), schema, host.namespace),
+  );
+  const call = callsIn(schema, host.namespace);
+  return (listener) => {
+    const sql = `SELECT ${call('listen', `'${listener?.follower}'`)}`;
+    const client = new Client(pg, settings, listener && { sql, onNotification: () => listener.onHinted() });
+    return {
+      exchange: async (exchange) => {
+        const [row] = await client.query<ResultRow>(renderExchange(call, exchange));
+        return parseReply(exchange, row as ResultRow);
+      },
+      isBroken: () => client.isBroken,
+      close: () => client.close(),
+    };
+  };
 }
 
-const UNDEFINED_TABLE = '42P01';
+/** Rejects with `module_not_found` and `module_failed`. */
+export async function loadPg(host: Pick<BackendHost, 'load'>): Promise<PgModule> {
+  return (await host.load('pg').catch((cause: unknown) => {
+    throw hasCode(cause, 'module_not_found') ? postgresError('pg_missing', {}, cause) : cause;
+  })) as PgModule;
+}
 
-export class PgConnection implements Connection {
-  readonly #client: Client;
-  readonly #namespace: string;
-  #connected: Promise<void> | null = null;
-
-  constructor(pg: PgModule, url: string, namespace: string, onNotify: (prefix: string) => void) {
-    const client = (this.#client = new pg.Client({ connectionString: url, fallback_application_name: 'quorate' }));
-    this.#namespace = namespace;
-    // The next exchange reports the failure.
-    client.on('error', () => undefined);
-    client.on('notification', ({ processId, payload = '' }) => {
-      const prefix = parseNotification(namespace, payload);
-      if (prefix !== null && processId !== client.processID) onNotify(prefix);
-    });
+/** Resolves to the schema. A migration may take long, also that of another instance, so only failures are limited. */
+async function prepare(pg: PgModule, settings: PostgresSettings, host: OpeningHost): Promise<string> {
+  const { env, namespace, signal } = host;
+  for (let untilMs = env.now() + START_MS; ; await pause(env, RETRY_MS, signal)) {
+    const client = new Client(pg, settings);
+    const query = limited(client.query, host);
+    try {
+      const schema = await prepareSchema(query, settings, namespace, host.mustExist === true ? 'open' : 'create');
+      await prepareNamespace(query, schema, namespace);
+      return schema;
+    } catch (error) {
+      if (isRefusal(error) || signal.aborted) throw error;
+      if (error === BUSY) untilMs = env.now() + START_MS;
+      const why = describeFailure(error as Error).replace(/\.$/, '');
+      if (env.now() >= untilMs)
+        throw externalError('backend_unreachable', { backend: 'postgres', timeoutMs: START_MS, why }, error);
+    } finally {
+      client.close();
+    }
   }
+}
 
-  async exchange(exchange: Exchange, timeoutMs: number): Promise<Reply> {
-    await (this.#connected ??= this.#connect());
-    const sql = renderExchange(this.#namespace, exchange, timeoutMs);
-    const rows = await this.#query<ResultRow>(sql).catch(async (error: unknown) => {
-      if (!hasCode(error, UNDEFINED_TABLE)) throw error;
-      // If several instances create the tables at once, all but one fail here and connect again.
-      await this.#query('ROLLBACK');
-      await this.#query(POSTGRES_SCHEMA);
-      return this.#query<ResultRow>(sql);
-    });
-    const reply = parseReply(rows);
-    if (reply === null) throw postgresError('postgres_standby', {});
-    return reply;
-  }
-
-  /** Destroys the socket, because `client.end()` would wait for a server that does not respond. */
-  close(): void {
-    this.#client.connection.stream.destroy();
-  }
-
-  /**
-   * Connects, and listens for notifications unless there is a pooler, which reports a process id of its own. Behind a
-   * pooler, `LISTEN` would stay on a session that other clients get next.
-   */
-  async #connect(): Promise<void> {
-    await this.#client.connect();
-    const [session] = await this.#query<{ pid: string }>('SELECT pg_backend_pid()::text AS pid');
-    if (Number(session?.pid) === this.#client.processID) await this.#query(`LISTEN ${CHANNEL}`);
-  }
-
-  /** Resolves to the rows of the last statement. */
-  async #query<Row>(sql: string): Promise<Row[]> {
-    return ([await this.#client.query<Row>(sql)].flat().at(-1) as Result<Row>).rows;
-  }
+function limited(query: Query, host: OpeningHost): Query {
+  return async <Row>(sql: string) => {
+    const rows = await within(query<Row>(sql), host.env, START_MS, host.signal);
+    if (rows === null) throw postgresError('postgres_silent', { timeoutMs: START_MS });
+    host.onProgress();
+    return rows;
+  };
 }

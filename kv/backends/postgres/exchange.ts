@@ -1,89 +1,167 @@
 /**
- * What an instance sends to the database in one round trip, and what it gets back. An exchange first commits a batch of
- * conditional writes, and then reads from one snapshot. sql.ts implements it in SQL.
+ * What an instance sends to the database in one round trip, and what it gets back. An exchange commits a batch of
+ * conditional writes, tells their followers, and then reads. sql.ts and functions.ts implement it.
  *
- * Each namespace has a counter that gives every write its version. A batch locks the counter, so versions become
- * visible in their order, and "all rows above a version" is a complete feed of changes. The counter also keeps up with
- * the database's clock in microseconds, so that versions continue above the lost ones after a restore.
+ * Batches of different instances commit in parallel, and these rules keep that safe:
+ *
+ * 1. A batch locks its rows in the order of their ids, so two batches cannot deadlock.
+ * 2. A condition is checked again when its row is locked.
+ * 3. A write takes its version from the sequence after it has locked the row. A deleted register keeps its row for
+ *    longer than a batch can run, so a version that was taken for a missing row is not overtaken either.
+ *    A batch is rolled back if a reset has raised the versions while it ran.
+ * 4. A batch commits only if it directly follows the last batch of its writer.
  */
+import type { KeyRange, SortKey } from '../../order.ts';
 import type { RegisterKey } from '../registers.ts';
+import type { Topic } from '../subscriptions.ts';
 
-/** Tombstones and idle writers are deleted when the counter is this far ahead of them, which is about ten minutes. */
-export const RETENTION: number = 600_000_000;
-/** The most rows in a page or in the feed. */
+/** Times of the database are in microseconds. Tombstones, hints and silent followers are purged at this age. */
+export const RETENTION: number = 60_000_000;
+export const WRITER_RETENTION: number = 600_000_000;
+/** After a change of the server, versions jump this far ahead of its clock, which may be behind the old server's. */
+export const CLOCK_SKEW: number = 60_000_000;
+/** The most writes, the most reads, and the most rows of one page in an exchange. */
 export const ROWS_MAX = 500;
-
-/** A register as it was read. Values are encoded terms, one character per byte. */
-export interface Snapshot {
-  /** Null if the register does not exist. */
-  readonly value: string | null;
-  /** The version of the value. If there is no value, this is the counter at the time of the read. */
-  readonly version: number;
-}
+/** The most batches whose hints one exchange fetches. */
+export const HINTED_BATCHES_MAX = 50;
 
 export interface Write {
+  readonly id: SortKey;
   readonly key: RegisterKey;
   /** Null deletes the register. */
-  readonly value: string | null;
-  /** The write is rejected if the register has been written since this snapshot. */
-  readonly expected: Snapshot;
+  readonly bytes: string | null;
+  /** The version of a swap. An overwrite has `-1 - tagMax`. */
+  readonly expected: number;
+}
+
+/** A writer has a random id, and numbers its batches from 1. */
+export interface WriterPosition {
+  readonly id: string;
+  readonly batch: number;
 }
 
 /**
- * The database applies a batch only if it directly follows the writer's last one, and records its outcome. So after a
- * lost reply the writer sends the same number without writes. That either returns the outcome of the original batch,
- * or ensures that the original is never applied.
+ * The database records the outcome of a writer's last batch. So after a lost reply the writer sends the same number as
+ * a resolution. That either returns the outcome of the original, or ensures that the original is never applied.
  */
 export interface Batch {
-  readonly number: number;
-  /** At most one write for each key. */
+  readonly writer: WriterPosition;
+  /** In the order of their ids, which differ. The first batch of a writer has none. */
   readonly writes: readonly Write[];
-  /** The highest counter that the writer has seen. The batch is not applied if the counter is lower. */
-  readonly counterMin: number;
-  /** Wakes the instances that follow keys which overlap with this prefix. */
-  readonly notifies: RegisterKey | null;
-  readonly purges: boolean;
+  /** The writes are not applied, but their outcome is reported. */
+  readonly isResolution: boolean;
+  /** The epoch in which the writes were computed. In another epoch, they are all rejected. */
+  readonly epoch: number;
+  readonly notifies: boolean;
+  /** The number of versions to leave unused before the writes. */
+  readonly skipped: number;
+  /** Purges what has expired, beginning with the deletions after this version. */
+  readonly purgeAfter: number | null;
+}
+
+export interface PageRequest {
+  readonly range: KeyRange;
+  readonly limit: number;
+  readonly valueBytes: number;
+}
+
+export interface FollowChange {
+  /** Whether the database does not know the follower yet. */
+  readonly isNew: boolean;
+  readonly added: readonly Topic[];
+  readonly removed: readonly Topic[];
+}
+
+/** Datagrams for the follower of a key. */
+export interface Post {
+  readonly to: SortKey;
+  readonly datagrams: readonly string[];
 }
 
 export interface Exchange {
-  /** The random id of the instance's session. */
-  readonly writer: string;
+  /** The random id under which the instance follows registers. */
+  readonly follower: string;
+  /** The last confirmed batch of each writer of the instance. */
+  readonly writers: readonly WriterPosition[];
   /** Tells all instances that the database has lost writes, unless the generation has already changed. */
-  readonly reset: { readonly generation: number; readonly counterMin: number } | null;
+  readonly reset: { readonly generation: number; readonly versionMin: number } | null;
   readonly batch: Batch | null;
-  readonly reads: readonly RegisterKey[];
-  /** The cursor is that of the last row of the previous page, or empty. */
-  readonly page: { readonly prefix: RegisterKey; readonly cursor: string } | null;
-  readonly feed: { readonly prefixes: readonly RegisterKey[]; readonly afterVersion: number } | null;
+  /** It commits before the reads. A later write is then either read or hinted. */
+  readonly follows: FollowChange | null;
+  readonly reads: readonly SortKey[];
+  readonly pages: readonly PageRequest[];
+  /** Takes the hints that were left for the follower after this time. */
+  readonly hintsAfter: number | null;
+  readonly posts?: readonly Post[];
 }
 
 export interface Row {
   readonly key: RegisterKey;
   readonly version: number;
+  /** The version of the bytes that this row has replaced. It is 0 if there were none. */
+  readonly previous: number;
   /** Null in a tombstone. Undefined if it was left out because the reply is large. */
-  readonly value: string | null | undefined;
+  readonly bytes: string | null | undefined;
+}
+
+/** The latest restart, failover or restore of the server. It is recorded before the first write that follows it. */
+export interface ServerChange {
+  /** All versions since the change are higher. The epoch before the first change is 0. */
+  readonly epoch: number;
+  readonly sinceChangeMs: number;
+  /** The time since the latest change that was not a clean restart. */
+  readonly sinceRecoveryMs: number;
+}
+
+/** It is read after the rows of a reply. */
+export interface StoreState {
+  readonly clock: number;
+  /** It is 0 if the namespace does not exist. */
+  readonly generation: number;
+  /** Null if the server has changed, and no write has recorded that yet. */
+  readonly change: ServerChange | null;
+  /** The highest version that the server had at its latest change. */
+  readonly versionBefore: number;
+  /** The last batch of each of `Exchange.writers`, or 0 if it has none from that position on. */
+  readonly batches: readonly number[];
+}
+
+export interface Outcome {
+  /** For each write its version, or 0 if it was rejected. */
+  readonly versions: readonly number[];
+  readonly previous: readonly number[];
+  /** The rows of the rejected writes. */
+  readonly conflicts: readonly Row[];
+}
+
+export interface Hints {
+  /** False if the database has forgotten what the follower follows. */
+  readonly isFollowing: boolean;
+  readonly hasMore: boolean;
+  /** The current rows of the hinted registers. */
+  readonly rows: readonly Row[];
+  readonly datagrams: readonly string[];
 }
 
 export interface Reply {
-  /** This and `generation` are 0 before the first batch of the namespace. */
-  readonly counter: number;
-  readonly generation: number;
-  /** The writer's last batch, or 0. `versions` has an element for each of its writes, which is 0 if it was rejected. */
-  readonly lastBatch: number;
-  readonly versions: readonly number[];
-  /** The rows that exist for `reads` and for the rejected writes. */
+  readonly state: StoreState;
+  /** Null if the database has not recorded the batch. */
+  readonly outcome: Outcome | null;
+  readonly purged: { readonly after: number; readonly hasMore: boolean } | null;
+  /** The rows that exist for `reads`. */
   readonly rows: readonly Row[];
-  /** The requested page, without tombstones. */
-  readonly page: readonly (Row & { readonly cursor: string })[];
-  /** The changed rows, in the order of their versions. */
-  readonly feed: readonly Row[];
+  /** Each in key order, and without tombstones. */
+  readonly pages: readonly (readonly Row[])[];
+  readonly hints: Hints | null;
 }
 
 export interface Connection {
   /** Calls must not overlap. After a rejection, the connection must be replaced. */
-  exchange(exchange: Exchange, timeoutMs: number): Promise<Reply>;
+  exchange(exchange: Exchange): Promise<Reply>;
+  /** Whether the server is known to have ended the connection since the last exchange. */
+  isBroken?(): boolean;
   close(): void;
 }
 
-/** `onNotify` gets the `notifies` of other writers, or some of them. Connecting is part of the first exchange. */
-export type Connect = (onNotify: (prefix: RegisterKey) => void) => Connection;
+/** `onHinted` is called when a hint has been left for the follower, unless a pooler is in between. */
+export type Connect = (listener: { readonly follower: string; onHinted(): void } | null) => Connection;

@@ -1,158 +1,174 @@
-/** The `Registers` interface on Postgres. A change runs its function here, and writes the result by compare-and-set. */
+/**
+ * The `Backend` of Postgres mode. An instance has two connections. One writes, and may wait for the rows of other
+ * instances. The other reads, fetches hints and renews the lease, so that no renewal waits for a write.
+ */
 import type { Env } from '../../../runtime/index.ts';
-import { plainText } from '../../../runtime/internal.ts';
-import { KeyMap } from '../../key-map.ts';
-import { unwrapChecked, decodeValue, encodeValue, LARGE_BYTES } from '../../key.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../bucket/operations/kv-options.ts';
-import { KeyTurn } from '../../calls/key-queue.ts';
-import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
-import { postgresError, postgresStoreError } from './error-messages.ts';
+import type { KeyRange } from '../../order.ts';
+import { randomId } from '../../random-id.ts';
+import type { Selector } from '../../selector.ts';
+import type { Backend, BackendHost } from '../backend.ts';
+import { ChangeLoop } from '../change-loop.ts';
+import { sortKeyOfRegister } from '../register-order.ts';
 import {
-  KEEP,
+  isAtVersion,
   type BackendOptions,
-  type ChangeResult,
+  type ChangeOptions,
   type HintListener,
+  type Page,
+  type PageOptions,
   type RegisterChange,
   type RegisterKey,
-  type Versioned,
+  type RegisterState,
+  type Swapped,
 } from '../registers.ts';
-import { PgConnection, type PgModule } from './connection.ts';
-import { ROWS_MAX, type Connect, type Snapshot } from './exchange.ts';
-import { Session, type Limits, type SessionHost } from './session.ts';
+import { topicOf, type Topic } from '../subscriptions.ts';
+import { Datagrams, inboxTopic } from './datagrams.ts';
+import { HintDuty, PurgeDuty, type Renewals } from './duties.ts';
+import { ROWS_MAX, type Connect } from './exchange.ts';
+import { describeFailure, isRefusal } from './failures.ts';
+import { Follows } from './follows.ts';
+import { Lane, type Session } from './lane.ts';
+import { pageOfRows } from './pages.ts';
+import type { Limits } from './requests.ts';
+import { Witness, type WitnessListener } from './witness.ts';
 
-/** The last state of a register that this instance has seen. A write can expect this state, which saves a read. */
-interface Remembered {
-  readonly snapshot: Snapshot;
-  /** How many changes in a row have written without reading first. */
-  readonly streak: number;
+export interface PostgresHost extends Pick<BackendHost, 'env' | 'onOutageChange' | 'inbox'>, WitnessListener {
+  readonly renewals: Renewals;
+  readonly insertStatement?: string;
 }
 
-const REMEMBERED_MAX = 2000;
-/**
- * An instance that writes a key continuously always knows its newest version, and would win every race. After this many
- * writes it reads first, which lets a write of another instance in.
- */
-const STREAK_MAX = 8;
-
-/** Rejects with `module_not_found`. */
-export async function openPostgres(url: string, host: BackendHost): Promise<Backend> {
-  const pg = await host.load('pg').catch((cause: unknown) => Promise.reject(postgresError('pg_missing', {}, cause)));
-  return new PostgresBackend((onNotify) => new PgConnection(pg as PgModule, url, host.namespace, onNotify), host);
-}
-
-export class PostgresBackend implements Backend {
+export class PostgresBackend implements Backend, Session {
   readonly env: Env;
-  readonly #session: Session;
-  readonly #remembered = new KeyMap<Remembered>();
+  readonly follower: string;
+  readonly witness: Witness;
+  readonly lanes: readonly [reading: Lane, writing: Lane];
+  readonly insertStatement: string | undefined;
+  readOnly: Error | null = null;
+  clockBaseMs: number | null = null;
+  outage: string | null = null;
+  readonly #host: PostgresHost;
+  readonly #follows: Follows;
+  readonly #datagrams: Datagrams;
+  readonly #loop: ChangeLoop;
 
-  constructor(connect: Connect, host: SessionHost) {
+  constructor(connect: Connect, host: PostgresHost) {
+    const wake = (): void => this.lanes[0].wake();
     this.env = host.env;
-    const onDataLost = (): void => {
-      this.#remembered.clear();
-      host.onDataLost();
-    };
-    this.#session = new Session(connect, { env: host.env, onOutageChange: () => host.onOutageChange(), onDataLost });
+    this.#host = host;
+    this.insertStatement = host.insertStatement;
+    this.follower = randomId(host.env);
+    const follows = (this.#follows = new Follows(wake));
+    const datagrams = (this.#datagrams = new Datagrams(host.env, host.inbox));
+    this.witness = new Witness({
+      onDataLost: () => {
+        for (const lane of this.lanes) lane.onDataLost();
+        host.onDataLost();
+        this.#follows.subscriptions.reportGap();
+      },
+      onServerChange: (change) => {
+        host.onServerChange(change);
+        for (const lane of this.lanes) lane.onServerChange();
+      },
+    });
+    this.lanes = [
+      new Lane(this, new HintDuty(this, connect, { follows, datagrams, renewals: host.renewals }, wake)),
+      new Lane(this, new PurgeDuty(this, connect)),
+    ];
+    this.#loop = new ChangeLoop(host.env, {
+      read: (key, options) => this.read(key, options),
+      swap: (key, version, bytes, options) => this.#write(key, version, bytes, this.#limitsOf(options)),
+      overwrite: (key, bytes, tagMax, options) => this.#write(key, -1 - tagMax, bytes, this.#limitsOf(options)),
+      timeoutError: () => this.lanes[1].errorFor(null),
+    });
+    if (host.inbox !== undefined) follows.subscriptions.add(inboxTopic(host.inbox.node), () => undefined);
   }
 
-  get outage(): string | null {
-    const { outage } = this.#session;
-    // A host name with several addresses fails with an AggregateError, which has only a code.
-    return outage && plainText(outage.message || String((outage as NodeJS.ErrnoException).code));
+  get refusal(): Error | null {
+    return this.#failures().find(isRefusal) ?? null;
   }
 
-  async read(key: RegisterKey, options?: BackendOptions): Promise<Versioned | null> {
-    return registerOf(await this.#read(key, this.#limitsOf(options)));
+  systemTime(): number {
+    return this.clockBaseMs === null ? this.env.systemTime() : this.clockBaseMs + this.env.now();
   }
 
-  async change(key: RegisterKey, change: RegisterChange, options?: BackendOptions): Promise<ChangeResult> {
-    const limits = this.#limitsOf(options);
-    const turn = new KeyTurn(this, '', key);
-    if (!turn.take() && !(await turn.wait(limits.deadlineMs - this.env.now(), undefined)))
-      throw postgresStoreError('postgres_unavailable', 'not-applied', {
-        why: this.outage ?? 'Many changes of this key are waiting.',
-      });
-    try {
-      return await this.#change(key, change, limits);
-    } finally {
-      turn.pass();
+  onOutageChange(): void {
+    const [failure] = this.#failures();
+    const [before, outage] = [this.outage, failure === undefined ? null : describeFailure(failure)];
+    this.outage = outage;
+    if (before === null && outage !== null) for (const lane of this.lanes) lane.probe();
+    if (outage !== before) this.#host.onOutageChange();
+  }
+
+  async read(key: RegisterKey, options?: BackendOptions): Promise<RegisterState> {
+    const state = await this.#read(key, this.#limitsOf(options));
+    this.#loop.remember(key, state);
+    return state;
+  }
+
+  /** The database also rejects a write whose condition holds, such as one that was sent before the server changed. */
+  async swap(key: RegisterKey, version: number, bytes: string | null, options?: BackendOptions): Promise<Swapped> {
+    for (const limits = this.#limitsOf(options); ;) {
+      const swapped = await this.#write(key, version, bytes, limits);
+      if (swapped.isWritten || !isAtVersion(swapped.current, version)) return swapped;
     }
   }
 
-  list(prefix: RegisterKey): AsyncIterable<ListedRegister> {
-    return listByPages(this, prefix);
+  change(key: RegisterKey, change: RegisterChange, options?: ChangeOptions): Promise<Swapped> {
+    return this.#loop.change(key, change, options);
   }
 
-  async page(prefix: RegisterKey, cursor: string): Promise<Page> {
-    const rows = await this.#session.page(prefix, cursor, this.#limitsOf());
-    const complete = rows.filter(({ value }) => value !== undefined);
-    const registers = complete.map(({ key, value, version }) => ({ key, value: decodeValue(value), version }));
-    const isLast = complete.length === rows.length && rows.length < ROWS_MAX;
-    return { registers, cursor: isLast ? null : (complete.at(-1)?.cursor ?? null) };
+  skipVersions(count: number): void {
+    this.lanes[1].skipped += count;
   }
 
-  onChange(prefix: RegisterKey, listener: HintListener): () => void {
-    return this.#session.feed.subscribe(prefix, listener);
+  async page(range: KeyRange, wanted: number, options: PageOptions = {}): Promise<Page> {
+    const [lane, limit] = [this.lanes[0], Math.min(wanted, ROWS_MAX)];
+    const request = { range, limit, valueBytes: options.valueBytes ?? Infinity };
+    return pageOfRows(await lane.enqueue(lane.requests.pages, request, this.#limitsOf(options)), request);
+  }
+
+  onChange(selector: Selector, listener: HintListener): () => void {
+    return this.onTopic(topicOf(selector), listener);
+  }
+
+  onTopic(topic: Topic, listener: HintListener): () => void {
+    return this.#follows.subscriptions.add(topic, (hint) => {
+      if (hint?.bytes !== undefined) this.#loop.remember(hint.key, hint as RegisterState);
+      listener(hint);
+    });
+  }
+
+  post(node: string, datagram: string): void {
+    this.#datagrams.add(node, datagram);
+    this.lanes[0].wake();
   }
 
   close(): void {
-    this.#session.close();
+    for (const lane of this.lanes) lane.close();
   }
 
-  async #change(key: RegisterKey, change: RegisterChange, limits: Limits): Promise<ChangeResult> {
-    const remembered = this.#remembered.get(key);
-    let guess = remembered !== undefined && remembered.streak < STREAK_MAX ? remembered : null;
-    for (let known = guess?.snapshot ?? null; ; guess = null) {
-      const expected: Snapshot = known ?? (await this.#read(key, limits));
-      const current = registerOf(expected);
-      const made = attempt(change, current);
-      known = null;
-      if (!('encoded' in made)) {
-        // Without a write, nothing has verified that the guess is still current.
-        if (guess !== null) continue;
-        if ('error' in made) throw made.error;
-        return { current, isWritten: false };
-      }
-      const { isWritten, snapshot } = await this.#session.write({ key, value: made.encoded, expected }, limits);
-      if (snapshot !== null) this.#remember(key, snapshot, (guess?.streak ?? 0) + 1);
-      if (isWritten)
-        return {
-          current: made.value === null ? null : { value: made.value, version: (snapshot as Snapshot).version },
-          isWritten,
-        };
-      known = snapshot;
+  #read(key: RegisterKey, limits: Limits): Promise<RegisterState> {
+    const [lane] = this.lanes;
+    return lane.enqueue(lane.requests.reads, { id: sortKeyOfRegister(key), key }, limits);
+  }
+
+  async #write(key: RegisterKey, expected: number, bytes: string | null, limits: Limits): Promise<Swapped> {
+    const [lane, id] = [this.lanes[limits.isUrgent ? 0 : 1], sortKeyOfRegister(key)];
+    const swapped = await lane.enqueue(lane.requests.writes, { id, key, bytes, expected }, limits);
+    // The database leaves no hints for the writer itself.
+    if (swapped?.isWritten === true && !this.#follows.subscriptions.isEmpty) {
+      const { version, previous = 0 } = swapped.current;
+      this.#follows.subscriptions.deliver({ key, bytes, version, previous }, id);
     }
+    return swapped ?? { isWritten: false, current: await this.#read(key, limits) };
   }
 
-  async #read(key: RegisterKey, limits: Limits): Promise<Snapshot> {
-    const snapshot = await this.#session.read(key, limits);
-    this.#remember(key, snapshot, 0);
-    return snapshot;
-  }
-
-  #remember(key: RegisterKey, snapshot: Snapshot, streak: number): void {
-    if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.clear();
-    if (key.length + (snapshot.value?.length ?? 0) < LARGE_BYTES) this.#remembered.set(key, { snapshot, streak });
-    else this.#remembered.delete(key);
+  #failures(): Error[] {
+    return [this.readOnly, ...this.lanes.map(({ outage }) => outage)].filter((error) => error !== null);
   }
 
   #limitsOf({ timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent = false }: BackendOptions = {}): Limits {
     return { deadlineMs: this.env.now() + timeoutMs, isUrgent };
-  }
-}
-
-function registerOf({ value, version }: Snapshot): Versioned | null {
-  return value === null ? null : { value: decodeValue(value), version };
-}
-
-type Attempt =
-  { readonly value: unknown; readonly encoded: string | null } | { readonly error: unknown } | { readonly keeps: true };
-
-function attempt(change: RegisterChange, current: Versioned | null): Attempt {
-  try {
-    const value = change(current);
-    if (value === KEEP) return { keeps: true };
-    return { value, encoded: value === null ? null : unwrapChecked('change', encodeValue(value)) };
-  } catch (error) {
-    return { error };
   }
 }

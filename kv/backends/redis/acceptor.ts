@@ -1,7 +1,5 @@
 /** A Redis server as one member of one configuration. Every call fails if the server is no longer that member. */
-import type { Config, Key } from '../../paxos/messages.ts';
-import { quorumSize } from '../../paxos/quorum.ts';
-import { encodeEpoch } from './encoding.ts';
+import type { Key } from '../../paxos/messages.ts';
 import { redisError } from './error-messages.ts';
 import type { ScriptName } from './scripts.ts';
 import type { RedisServer } from './server.ts';
@@ -12,17 +10,18 @@ type Selection = 'all' | 'garbage';
 export class RedisAcceptor {
   readonly server: RedisServer;
   readonly id: string;
-  readonly epoch: number;
+  /** The encoded epoch, or the server's run id for the merge after a rollback. */
+  readonly term: string;
 
-  constructor(server: RedisServer, id: string, epoch: number) {
+  constructor(server: RedisServer, id: string, term: string) {
     this.server = server;
     this.id = id;
-    this.epoch = epoch;
+    this.term = term;
   }
 
   /** Resolves to null if the server refuses. */
   tryRun(script: ScriptName, args: readonly string[] = []): Promise<unknown> {
-    return this.server.run(script, [this.id, encodeEpoch(this.epoch), ...args]);
+    return this.server.run(script, [this.id, this.term, ...args]);
   }
 
   async run(script: ScriptName, args: readonly string[] = []): Promise<unknown> {
@@ -32,47 +31,17 @@ export class RedisAcceptor {
   }
 
   /** Resolves to the next cursor and some keys. The first and the last cursor are empty. */
-  scanPage(prefix: Key, cursor: string, which: Selection = 'all'): Promise<readonly [string, readonly Key[]]> {
-    return this.run('scan', [cursor, prefix, which]) as Promise<[string, Key[]]>;
+  scanPage(cursor: string, which: Selection = 'all'): Promise<readonly [string, readonly Key[]]> {
+    return this.run('scan', [cursor, which]) as Promise<[string, Key[]]>;
   }
 
   /** Yields every key that the server has during the whole scan. A key may occur more than once. */
   async *scan(which: Selection): AsyncGenerator<readonly Key[]> {
     let cursor = '';
     do {
-      const [next, keys] = await this.scanPage('', cursor, which);
+      const [next, keys] = await this.scanPage(cursor, which);
       cursor = next;
       yield keys;
     } while (cursor !== '');
   }
-}
-
-interface ScanPosition {
-  readonly epoch: number;
-  /** The ids of the members that were scanned completely. */
-  readonly scanned: readonly string[];
-  /** The member that is being scanned, and the cursor there. */
-  readonly id?: string;
-  readonly cursor?: string;
-}
-
-/**
- * Lists one page of keys by scanning one server after another. Every quorum of one epoch has each chosen value
- * somewhere, so `voters` must be a quorum. The keys may be deleted, and may occur on several pages. Rejects if a server
- * fails.
- */
-export async function scanQuorum(
-  { epoch, size }: Config,
-  voters: readonly RedisAcceptor[],
-  prefix: Key,
-  from: string,
-): Promise<{ readonly keys: readonly Key[]; readonly cursor: string | null }> {
-  const given = from === '' ? null : (JSON.parse(from) as ScanPosition);
-  const position: ScanPosition = given?.epoch === epoch ? given : { epoch, scanned: [] };
-  const remaining = voters.filter(({ id }) => !position.scanned.includes(id));
-  const acceptor = remaining.find(({ id }) => id === position.id) ?? (remaining[0] as RedisAcceptor);
-  const [cursor, keys] = await acceptor.scanPage(prefix, position.cursor ?? '');
-  if (cursor !== '') return { keys, cursor: JSON.stringify({ ...position, id: acceptor.id, cursor }) };
-  const scanned = [...position.scanned, acceptor.id];
-  return { keys, cursor: scanned.length < quorumSize(size) ? JSON.stringify({ epoch, scanned }) : null };
 }

@@ -12,34 +12,43 @@ import {
   type Operation,
   type OperationSettings,
 } from '../../paxos/operation.ts';
-import { listByPages, type Backend, type BackendHost, type ListedRegister, type Page } from '../backend.ts';
-import { changeOfCell, registerOf, type Applied } from '../paxos.ts';
-import type {
-  BackendOptions,
-  ChangeResult,
-  HintListener,
-  RegisterChange,
-  RegisterKey,
-  Versioned,
+import type { KeyRange } from '../../order.ts';
+import type { Selector } from '../../selector.ts';
+import type { Archive, Backend } from '../backend.ts';
+import { changeOfCell, readPage, stateOfCell, type Applied } from '../cells.ts';
+import {
+  MISSING,
+  swapAsChange,
+  type BackendOptions,
+  type HintListener,
+  type Page,
+  type PageOptions,
+  type RegisterChange,
+  type RegisterKey,
+  type RegisterState,
+  type Swapped,
 } from '../registers.ts';
-import { scanQuorum, type RedisAcceptor } from './acceptor.ts';
+import { topicOf, type Topic } from '../subscriptions.ts';
+import type { RedisAcceptor } from './acceptor.ts';
+import { redisArchive } from './archive.ts';
+import { pageQuorum, type KeyPage } from './key-index.ts';
 import { loadClient, type CreateClient } from './clients.ts';
 import { REDIS_ERRORS, redisError } from './error-messages.ts';
 import { GarbageCollector } from './garbage.ts';
 import { Hints } from './hints.ts';
-import { Membership } from './membership.ts';
+import { Membership, type RedisHost } from './membership.ts';
+import { Progress } from './progress.ts';
 import { RedisProposer } from './proposer.ts';
 import { ServerPool } from './server-pool.ts';
 import { ServerUrls } from './urls.ts';
 
 const RETRY_MS = 50;
-const READS_AT_ONCE = 64;
 
 /**
  * Resolves even if servers are down. Rejects with `badarg`, `module_not_found` and `redis_settings`. `self` is the
  * process that owns the backend, and exits if the proposer has an internal error.
  */
-export async function openRedis(urls: readonly string[], host: BackendHost, self: Self): Promise<RedisBackend> {
+export async function openRedis(urls: readonly string[], host: RedisHost, self: Self): Promise<RedisBackend> {
   const backend = new RedisBackend(new ServerUrls(urls), await loadClient(host), host, self);
   try {
     await backend.start();
@@ -51,6 +60,7 @@ export async function openRedis(urls: readonly string[], host: BackendHost, self
 }
 
 export class RedisBackend implements Backend {
+  readonly archive: Archive;
   readonly #env: Env;
   readonly #urls: ServerUrls;
   readonly #hints: Hints;
@@ -59,26 +69,33 @@ export class RedisBackend implements Backend {
   readonly #garbage: GarbageCollector;
   #isClosed = false;
 
-  constructor(urls: ServerUrls, createClient: CreateClient, host: BackendHost, self: Self) {
-    const { env, namespace } = host;
+  constructor(urls: ServerUrls, createClient: CreateClient, host: RedisHost, self: Self) {
+    const { env, namespace, inbox } = host;
     this.#env = env;
     this.#urls = urls;
     this.#hints = new Hints(env, {
-      cluster: () => this.#membership.config?.cluster ?? '',
+      cluster: () => this.#cluster,
       publish: (message) => this.#voters()[0]?.server.publish(message),
     });
     const pool = new ServerPool({
       env,
       namespace,
+      progress: new Progress(),
+      onRollback: (address) => this.#membership.onRollback([address]),
       createClient: (address, onError) => createClient(urls.withCredentials(address).href, onError),
       onMessage: (message) => this.#hints.receive(message),
+      inbox: inbox && {
+        node: inbox.node,
+        receive: (message) => message.startsWith(this.#cluster) && inbox.receive(message.slice(this.#cluster.length)),
+      },
       onFailure: () => {
         this.#membership.updateView();
         this.#membership.pollSoon();
       },
     });
-    this.#proposer = new RedisProposer(env, self, () => this.#membership.pollSoon());
+    this.#proposer = new RedisProposer(env, self, pool, () => this.#membership.pollSoon());
     this.#membership = new Membership(host, pool, urls.addresses, this.#proposer);
+    this.archive = redisArchive(env, this.#membership);
     this.#garbage = new GarbageCollector(env, {
       acceptors: () => (this.#membership.voters.length === this.servers.length ? this.#membership.voters : []),
       purge: (key) => this.#proposer.run(createCollect(key, { deadlineMs: env.now() + TIMEOUT_MS_DEFAULT })),
@@ -89,9 +106,25 @@ export class RedisBackend implements Backend {
     return this.#membership.outage;
   }
 
+  get refusal(): Error | null {
+    return this.#membership.refusal;
+  }
+
   /** The addresses of the current servers. Empty until one of them has answered. */
   get servers(): string[] {
     return this.#membership.config?.members.map(({ name }) => name) ?? [];
+  }
+
+  /** All databases of a server share their channels, so each message begins with the id of its store. */
+  get #cluster(): string {
+    return this.#membership.config?.cluster ?? '';
+  }
+
+  /** The median of the voters' clocks, so that one wrong clock changes nothing. */
+  systemTime(): number {
+    const bases = this.#membership.voters.map(({ server }) => server.clockBaseMs).sort((a, b) => a - b);
+    const median = bases[(bases.length - 1) >> 1];
+    return median === undefined ? this.#env.systemTime() : median + this.#env.now();
   }
 
   start(): Promise<void> {
@@ -105,37 +138,43 @@ export class RedisBackend implements Backend {
     this.#membership.close();
   }
 
-  async read(key: RegisterKey, options: BackendOptions = {}): Promise<Versioned | null> {
+  async read(key: RegisterKey, options: BackendOptions = {}): Promise<RegisterState> {
     const done = await this.#run((settings) => createRead(key, settings), options);
-    return done.kind === 'ok' ? registerOf(done.cell) : null;
+    return done.kind === 'ok' ? stateOfCell(done.cell) : MISSING;
   }
 
-  async change(key: RegisterKey, change: RegisterChange, options: BackendOptions = {}): Promise<ChangeResult> {
+  swap(key: RegisterKey, version: number, bytes: string | null, options?: BackendOptions): Promise<Swapped> {
+    return this.change(key, swapAsChange(version, bytes), options);
+  }
+
+  async change(key: RegisterKey, change: RegisterChange, options: BackendOptions = {}): Promise<Swapped> {
     const done = await this.#run((settings) => createChange(key, changeOfCell(change), settings), options);
     const applied = done.result as Applied;
     if ('error' in applied) throw applied.error;
-    this.#garbage.onChanged(key, applied.current !== null);
+    this.#garbage.onChanged(key, applied.current.bytes !== null);
     // If the key was overwritten before the reply, the newer write has its own hint.
     if (applied.isWritten && done.kind === 'ok' && done.cell !== null) this.#hints.announce(key, done.cell);
     return applied;
   }
 
-  list(prefix: RegisterKey): AsyncIterable<ListedRegister> {
-    return listByPages(this, prefix);
+  skipVersions(count: number): void {
+    this.#proposer.skipRounds(count);
   }
 
-  async page(prefix: RegisterKey, from: string): Promise<Page> {
-    const { keys, cursor } = await this.#scan(prefix, from);
-    const registers: ListedRegister[] = [];
-    for (let at = 0; at < keys.length; at += READS_AT_ONCE) {
-      const reads = keys.slice(at, at + READS_AT_ONCE).map(async (key) => ({ key, found: await this.read(key) }));
-      for (const { key, found } of await Promise.all(reads)) if (found !== null) registers.push({ key, ...found });
-    }
-    return { registers, cursor };
+  async page(range: KeyRange, limit: number, options: PageOptions = {}): Promise<Page> {
+    return readPage(this, await this.#listKeys(range, limit, options), range, options);
   }
 
-  onChange(prefix: RegisterKey, listener: HintListener): () => void {
-    return this.#hints.subscribe(prefix, listener);
+  onChange(selector: Selector, listener: HintListener): () => void {
+    return this.onTopic(topicOf(selector), listener);
+  }
+
+  onTopic(topic: Topic, listener: HintListener): () => void {
+    return this.#hints.subscriptions.add(topic, listener);
+  }
+
+  post(node: string, datagram: string): void {
+    this.#voters()[0]?.server.publish(this.#cluster + datagram, node);
   }
 
   /** Resolves when the server has the data and votes. Rejects with `badarg`, `redis_settings` and `timeout`. */
@@ -162,6 +201,7 @@ export class RedisBackend implements Backend {
   async #run(create: (settings: OperationSettings) => Operation, options: BackendOptions): Promise<Done> {
     const { timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent, bytes = 0 } = options;
     const deadlineMs = this.#env.now() + timeoutMs;
+    this.#membership.use();
     for (;;) {
       const settled = await this.#proposer.run(sized(create({ deadlineMs, isUrgent }), bytes));
       if (settled.kind === 'ok' || settled.kind === 'applied') return settled;
@@ -173,11 +213,13 @@ export class RedisBackend implements Backend {
     }
   }
 
-  async #scan(prefix: RegisterKey, from: string): ReturnType<typeof scanQuorum> {
-    for (const deadlineMs = this.#env.now() + TIMEOUT_MS_DEFAULT; ; await this.#pause(deadlineMs)) {
+  async #listKeys(range: KeyRange, limit: number, options: BackendOptions): Promise<KeyPage> {
+    const { timeoutMs = TIMEOUT_MS_DEFAULT } = options;
+    this.#membership.use();
+    for (const deadlineMs = this.#env.now() + timeoutMs; ; await this.#pause(deadlineMs)) {
       const { config, outage } = this.#membership;
       if (config === null || outage !== null) continue;
-      const page = await scanQuorum(config, this.#voters(), prefix, from).catch(() => null);
+      const page = await pageQuorum(config, this.#voters(), range, limit).catch(() => null);
       if (page !== null) return page;
     }
   }

@@ -34,7 +34,7 @@ type IoRedis = new (
 };
 
 /** Rejects with `module_not_found`. */
-export async function loadClient(host: BackendHost): Promise<CreateClient> {
+export async function loadClient(host: Pick<BackendHost, 'load'>): Promise<CreateClient> {
   const load = (name: string, exported: string): Promise<unknown> =>
     host
       .load(name, exported)
@@ -65,14 +65,14 @@ function createNodeRedis(createClient: CreateNodeRedis, url: string, onError: (e
 
 function createIoRedis(Redis: IoRedis, url: string, onError: (error: unknown) => void): Client {
   const options = { protocol: 2, lazyConnect: true, enableOfflineQueue: false, retryStrategy: null };
-  const client = new Redis(url, { ...options, disconnectTimeout: 0 });
+  const client = new Redis(url, { ...options, family: 0, disconnectTimeout: 0 });
   client.on('error', onError);
   client.on('end', () => onError('the connection was closed'));
   return {
     connect: () => client.connect(),
     send: (command) => client.call(...command),
     subscribe(channel, listener) {
-      client.on('message', (_channel, message) => listener(message));
+      client.on('message', (from, message) => from === channel && listener(message));
       return client.subscribe(channel);
     },
     close: () => client.disconnect(),

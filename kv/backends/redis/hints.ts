@@ -1,37 +1,31 @@
 /** Change hints over Redis pub/sub. An instance subscribes on all servers, and publishes each hint on one of them. */
 import type { Env } from '../../../runtime/index.ts';
-import { decodeValue } from '../../key.ts';
 import { versionOf } from '../../paxos/change.ts';
 import type { Cell } from '../../paxos/messages.ts';
-import type { ChangeHint, HintListener, RegisterKey } from '../registers.ts';
+import type { RegisterKey } from '../registers.ts';
+import { Subscriptions } from '../subscriptions.ts';
 
 /** Every instance receives every hint, so larger values are left out. */
 const VALUE_BYTES_MAX = 4096;
 
-/** The value is encoded, null after a deletion, or missing. */
-type Published = readonly [key: RegisterKey, version: number, value?: unknown];
+/** The bytes are null after a deletion, and missing if they are many. */
+type Published = readonly [key: RegisterKey, version: number, bytes?: string | null];
 
 export interface Channel {
-  /** The id of the store. Each message begins with it, because all databases of a server share their channels. */
+  /** The id of the store, with which each message begins. */
   cluster(): string;
   publish(message: string): void;
 }
 
 export class Hints {
+  readonly subscriptions: Subscriptions = new Subscriptions();
   readonly #env: Env;
   readonly #channel: Channel;
-  readonly #subscriptions: Set<{ readonly prefix: RegisterKey; readonly listener: HintListener }> = new Set();
   readonly #outgoing: Published[] = [];
 
   constructor(env: Env, channel: Channel) {
     this.#env = env;
     this.#channel = channel;
-  }
-
-  subscribe(prefix: RegisterKey, listener: HintListener): () => void {
-    const subscription = { prefix, listener };
-    this.#subscriptions.add(subscription);
-    return () => void this.#subscriptions.delete(subscription);
   }
 
   /** The writes of one turn of the event loop share one message. */
@@ -47,16 +41,10 @@ export class Hints {
 
   /** Passes the hints in a published message to the subscribers. Null means that messages may have been missed. */
   receive(message: string | null): void {
-    if (message === null) return this.#subscriptions.forEach(({ listener }) => listener(null));
+    if (message === null) return this.subscriptions.reportGap();
     const head = `${this.#channel.cluster()} `;
     if (!message.startsWith(head)) return;
-    for (const published of JSON.parse(message.slice(head.length)) as Published[]) {
-      for (const { prefix, listener } of this.#subscriptions)
-        if (published[0].startsWith(prefix)) listener(decodeHint(published));
-    }
+    for (const [key, version, bytes] of JSON.parse(message.slice(head.length)) as Published[])
+      this.subscriptions.deliver({ key, version, bytes });
   }
-}
-
-function decodeHint([key, version, value]: Published): ChangeHint {
-  return { key, version, value: typeof value === 'string' ? decodeValue(value) : value };
 }

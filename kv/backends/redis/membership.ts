@@ -1,14 +1,25 @@
 /** Polls the servers, follows their configuration, and takes the steps that plan.ts asks for. */
-import { hasCode, type TimerHandle } from '../../../runtime/index.ts';
+import { hasCode, type QuorateError, type TimerHandle } from '../../../runtime/index.ts';
 import { sleep } from '../../../runtime/internal.ts';
 import type { Config, Member } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import type { BackendHost } from '../backend.ts';
+import { externalError } from '../buckets/error-messages.ts';
 import { RedisAcceptor } from './acceptor.ts';
 import { nextConfig } from './config.ts';
 import { encodeEpoch } from './encoding.ts';
 import { redisError } from './error-messages.ts';
-import { newestConfig, planResize, planStep, votersOf, type Outage, type Resize, type Step } from './plan.ts';
+import { buildIndex, isIndexed } from './key-index.ts';
+import {
+  newestConfig,
+  planResize,
+  planStep,
+  storedAddresses,
+  votersOf,
+  type Outage,
+  type Resize,
+  type Step,
+} from './plan.ts';
 import { SILENCE_MS } from './server.ts';
 import type { ServerPool } from './server-pool.ts';
 import { transferState } from './transfer.ts';
@@ -20,10 +31,26 @@ const POLL_SOON_MS = 25;
 const SLOW_SERVER_MS = 250;
 /** An outage of one server is logged only if it lasts longer than this. */
 const WARN_AFTER_MS = 3000;
+/** With the default lease, an instance of version 0.1.0 writes every 3 s. */
+const QUIET_MS = 4000;
+
+export interface RedisHost extends BackendHost {
+  /**
+   * Called when the store has continued from the files of restarted servers, before any operation uses them. The files
+   * may lack the latest writes even if nothing shows it. The servers have been running for `sinceMs`.
+   */
+  onRecovery(sinceMs: number): void;
+  /** Called while the start waits for an index, whenever more of it has been built. */
+  onStartProgress(): void;
+}
 
 export interface MembershipListener {
   /** Called when the configuration or its voters may have changed. `acceptors` has all members, by member index. */
   onView(config: Config, voters: readonly Member[], acceptors: readonly RedisAcceptor[]): void;
+  /** Called before the first view after the servers have gone back in time. */
+  onRollback(): void;
+  /** Called before the first view after the servers have continued from their files. */
+  onRecovery(config: Config): void;
   /** Proposes a successor of the current configuration. Resolves to the one that was chosen, or null. */
   decide(proposal: Config): Promise<Config | null>;
 }
@@ -32,49 +59,117 @@ interface PendingResize extends Resize {
   finish(error?: unknown): void;
 }
 
+function isRefusal(problem: Error | null): problem is QuorateError {
+  return hasCode(problem, 'redis_settings');
+}
+
 export class Membership {
   config: Config | null = null;
   voters: readonly RedisAcceptor[] = [];
   outage: string | null = redisError('redis_no_quorum', { detail: '' }).message;
-  readonly #host: BackendHost;
+  readonly #host: RedisHost;
   readonly #pool: ServerPool;
   readonly #listener: MembershipListener;
   /** The addresses from the options, and later those of the last configuration that had a quorum. */
   #seeds: readonly string[];
   /** The store that last had a quorum. */
   #cluster: string | null = null;
+  /** The sessions of the voters that have continued from their files. */
+  readonly #resumed: Map<string, string> = new Map();
   #reason: Outage = 'redis_no_quorum';
   readonly #resizes: Set<PendingResize> = new Set();
   /** When each current problem was first seen, or Infinity once it was logged. */
   #problemsSinceMs: ReadonlyMap<string, number> = new Map();
+  /** The addresses of the servers whose index this instance is building. */
+  readonly #indexing: Set<string> = new Set();
   #previousStep = '';
   /** Null during a poll. */
   #timer: TimerHandle | null = null;
   #isPollWanted = false;
   #hasTask = false;
   #isStarted = false;
+  #isInUse = false;
   #isClosed = false;
 
-  constructor(host: BackendHost, pool: ServerPool, seeds: readonly string[], listener: MembershipListener) {
+  constructor(host: RedisHost, pool: ServerPool, seeds: readonly string[], listener: MembershipListener) {
     this.#host = host;
     this.#pool = pool;
     this.#seeds = seeds;
     this.#listener = listener;
   }
 
-  /** Rejects with `redis_settings`. */
+  /** Rejects with `redis_settings`, and with `no_quorum` while version 0.1.0 is writing. */
   async start(): Promise<void> {
     await this.#pool.poll(this.#seeds, SILENCE_MS);
     const problems = this.#seeds.map((seed) => this.#pool.problemOf(seed, null));
-    const refusal = problems.find((problem) => hasCode(problem, 'redis_settings'));
-    if (refusal) throw refusal;
+    // A server that refuses the login is no danger, so a quorum of the others is enough.
+    const unsafe = problems.filter(isRefusal).find(({ details }) => details['condition'] !== 'redis_refused');
+    if (unsafe) throw unsafe;
+    const statuses = [...this.#pool.statuses().values()];
+    if (this.#host.mustExist === true && statuses.length > 0 && statuses.every(({ config }) => config === null))
+      throw externalError('store_missing', { backend: 'redis', namespace: this.#host.namespace });
+    if (this.#host.mustExist === true && statuses.length > 0 && statuses.every(({ needsUpgrade }) => needsUpgrade))
+      throw externalError('store_outdated', { backend: 'redis', namespace: this.#host.namespace });
+    await this.#assertFormerStopped();
     await this.#poll();
     // A bootstrap takes a few polls, and is not an outage.
     const { env } = this.#host;
     const deadlineMs = env.now() + SILENCE_MS;
-    while (this.outage !== null && this.#pool.statuses().size > 0 && env.now() < deadlineMs)
+    while (this.outage !== null && this.refusal === null && this.#pool.statuses().size > 0 && env.now() < deadlineMs)
       await sleep(env, POLL_SOON_MS);
+    if (this.refusal !== null) throw this.refusal;
+    await this.#untilIndexed();
     this.#isStarted = true;
+  }
+
+  /** The upgrade locks version 0.1.0 out, so a single new instance would take down a running fleet. */
+  async #assertFormerStopped(): Promise<void> {
+    const { env } = this.#host;
+    const before = this.#pool.statuses();
+    for (const endMs = env.now() + QUIET_MS; env.now() < endMs; await this.#pool.poll(this.#seeds, SLOW_SERVER_MS)) {
+      const inUse = [...this.#pool.statuses()].filter(([, { isTrusted }]) => isTrusted);
+      if (inUse.length === 0 || !inUse.every(([, { needsUpgrade }]) => needsUpgrade)) return;
+      if (inUse.some(([address, { clock }]) => clock !== (before.get(address)?.clock ?? clock)))
+        throw redisError('redis_former_running', {});
+      await sleep(env, POLL_WITHOUT_QUORUM_MS);
+    }
+  }
+
+  /** Listings need the indexes of a quorum, and would time out while those of a large store are being built. */
+  async #untilIndexed(): Promise<void> {
+    for (let before = ''; !this.#isClosed && this.outage === null; await sleep(this.#host.env, POLL_SOON_MS)) {
+      if (this.config === null || this.voters.filter(isIndexed).length >= quorumSize(this.config.size)) return;
+      const states = this.voters.map(({ server }) => server.status?.index).join();
+      if (states !== before) this.#host.onStartProgress();
+      before = states;
+    }
+  }
+
+  /** Call it before each operation. The host learns of recoveries from the first one on, when it has the backend. */
+  use(): void {
+    if (this.#isInUse) return;
+    this.#isInUse = true;
+    this.updateView();
+  }
+
+  /** The cause of the outage, if it cannot end without a server whose settings are wrong. */
+  get refusal(): Error | null {
+    const refusals = this.outage === null ? [] : this.#problems().filter(isRefusal);
+    const needsAll = this.#reason !== 'redis_no_quorum';
+    return needsAll || 2 * refusals.length >= (this.config?.size ?? this.#seeds.length) ? (refusals[0] ?? null) : null;
+  }
+
+  /** Reports that these servers continue from older data, and forgets what the instance knew of the newer data. */
+  onRollback(addresses: readonly string[]): void {
+    this.#pool.progress.forget();
+    this.#listener.onRollback();
+    // No operation may run until the next poll has found out which configuration the servers have now.
+    if (this.config !== null) this.#listener.onView(this.config, [], this.#acceptorsOf(this.config));
+    this.config = null;
+    this.voters = [];
+    this.pollSoon();
+    this.#host.warn(redisError('redis_rolled_back', { address: addresses }).message);
+    this.#host.onDataLost();
   }
 
   close(): void {
@@ -86,7 +181,11 @@ export class Membership {
   }
 
   #acceptorOf({ name, id }: Member): RedisAcceptor {
-    return new RedisAcceptor(this.#pool.get(name), id, this.config?.epoch ?? 0);
+    return new RedisAcceptor(this.#pool.get(name), id, encodeEpoch(this.config?.epoch ?? 0));
+  }
+
+  #acceptorsOf({ members }: Config): RedisAcceptor[] {
+    return members.map((member) => this.#acceptorOf(member));
   }
 
   resize(resize: Resize, timeoutMs: number): Promise<void> {
@@ -105,7 +204,7 @@ export class Membership {
   }
 
   #timeOut({ address, finish }: PendingResize): void {
-    finish(redisError('redis_change_timeout', { address, detail: this.#problems().join(' ') }));
+    finish(redisError('redis_change_timeout', { address, detail: this.#describeProblems() }));
   }
 
   /** Schedules a poll shortly. Later calls do not postpone it. */
@@ -126,26 +225,50 @@ export class Membership {
       if (this.#cluster !== null && this.#cluster !== config.cluster) this.#host.onDataLost();
       this.#cluster = config.cluster;
       this.#seeds = config.members.map(({ name }) => name);
+      if (this.#isInUse) this.#noticeRecovery(config, voters);
     }
-    if (config !== null)
-      this.#listener.onView(
-        config,
-        voters,
-        config.members.map((member) => this.#acceptorOf(member)),
-      );
-    const outage = hasQuorum ? null : redisError(this.#reason, { detail: this.#problems().join(' ') }).message.trim();
+    if (config !== null) this.#listener.onView(config, voters, this.#acceptorsOf(config));
+    const outage = hasQuorum ? null : this.#describeOutage();
     if (outage === this.outage) return;
     this.outage = outage;
     if (this.#isStarted) this.#host.onOutageChange();
   }
 
+  #noticeRecovery(config: Config, voters: readonly Member[]): void {
+    const resumed = voters.flatMap(({ name }) => {
+      const { status } = this.#pool.get(name);
+      return status === null || status.resumedAt === '' || this.#resumed.get(name) === status.session
+        ? []
+        : { name, ...status };
+    });
+    if (resumed.length === 0) return;
+    for (const { name, session } of resumed) this.#resumed.set(name, session);
+    this.#listener.onRecovery(config);
+    this.#host.onRecovery(Math.min(...resumed.map(({ uptimeMs }) => uptimeMs)));
+  }
+
+  #describeOutage(): string {
+    const known = [...new Set(storedAddresses(this.#pool.statuses(), this.#seeds))];
+    const reason = this.#reason;
+    if (reason === 'redis_moved') return redisError(reason, { known }).message;
+    return redisError(reason, { detail: this.#describeProblems() }).message.trim();
+  }
+
   #addresses(): string[] {
-    const members = this.config?.members.map(({ name }) => name) ?? [];
+    const members = this.config?.members.map(({ name }) => name) ?? storedAddresses(this.#pool.statuses(), this.#seeds);
     return [...new Set([...this.#seeds, ...members, ...[...this.#resizes].map(({ address }) => address)])];
   }
 
-  #problems(): string[] {
-    return this.#addresses().flatMap((address) => this.#pool.problemOf(address, this.config)?.message ?? []);
+  #problems(): Error[] {
+    // A stored address may be another name for a seed, which is no problem.
+    const addresses = this.config === null ? this.#seeds : this.#addresses();
+    return addresses.flatMap((address) => this.#pool.problemOf(address, this.config) ?? []);
+  }
+
+  #describeProblems(): string {
+    return this.#problems()
+      .map(({ message }) => message)
+      .join(' ');
   }
 
   #schedule(delayMs: number): void {
@@ -163,6 +286,7 @@ export class Membership {
     this.#reason = step.kind === 'blocked' ? step.reason : 'redis_no_quorum';
     this.updateView();
     this.#warnOfLastingProblems();
+    for (const voter of this.voters) if (!isIndexed(voter)) void this.#buildIndex(voter);
     const description = JSON.stringify([step, this.config?.epoch]);
     const isNew = description !== this.#previousStep;
     this.#previousStep = description;
@@ -176,7 +300,7 @@ export class Membership {
     const statuses = this.#pool.statuses();
     const config = newestConfig(statuses, this.#seeds, this.config);
     this.config = config ?? this.config;
-    const step = planStep(statuses, this.#seeds, config);
+    const step = planStep(statuses, this.#seeds, config, this.#pool.progress.staleIn(statuses));
     const [resize] = this.#resizes;
     if (step.kind !== 'idle' || config === null || resize === undefined) return step;
     try {
@@ -191,9 +315,18 @@ export class Membership {
     return step;
   }
 
+  /** It runs beside the other steps, because a voter needs its index only for listings. The next poll resumes it. */
+  async #buildIndex({ server, id }: RedisAcceptor): Promise<void> {
+    const { address: name } = server;
+    if (this.#indexing.has(name)) return;
+    this.#indexing.add(name);
+    if (await buildIndex(this.#inThisRun({ name, id })).catch(() => false)) this.pollSoon();
+    this.#indexing.delete(name);
+  }
+
   #warnOfLastingProblems(): void {
     const nowMs = this.#host.env.now();
-    const problems = (this.outage === null ? this.#problems() : []).map((problem) => {
+    const problems = (this.outage === null ? this.#problems() : []).map(({ message: problem }) => {
       const sinceMs = this.#problemsSinceMs.get(problem) ?? nowMs;
       if (nowMs - sinceMs < WARN_AFTER_MS) return [problem, sinceMs] as const;
       this.#host.warn(problem);
@@ -206,7 +339,7 @@ export class Membership {
    * Starts a step. Polls continue meanwhile, so that an unresponsive server is noticed. A failed step is planned again.
    */
   #take(step: Step): void {
-    const isTask = step.kind === 'transfer' || step.kind === 'propose';
+    const isTask = step.kind === 'transfer' || step.kind === 'rollback' || step.kind === 'propose';
     if (isTask && this.#hasTask) return;
     this.#hasTask ||= isTask;
     void this.#execute(step)
@@ -226,14 +359,21 @@ export class Membership {
       case 'adopt':
         return (await Promise.all(step.members.map((member) => this.#adopt(member, step.config)))).some(Boolean);
       case 'trust':
-        return (await Promise.all(step.members.map((member) => this.#trust(member)))).some(Boolean);
+        return this.#trust(step.members.map((member) => this.#inThisRun(member)));
+      case 'upgrade':
+        return (await Promise.all(step.members.map(({ name }) => this.#pool.get(name).run('upgrade', [])))).some(
+          Boolean,
+        );
+      case 'rollback':
+        return this.#rollBack(step.members, step.sources);
       case 'complete':
       case 'clear':
         for (const acceptor of step.members.map((member) => this.#acceptorOf(member))) await acceptor.run(step.kind);
         return true;
       case 'transfer': {
         const sources = step.sources.map((member) => this.#acceptorOf(member));
-        return transferState(this.#acceptorOf(step.target), sources);
+        const target = this.#acceptorOf(step.target);
+        return (await transferState(target, sources)) && Boolean(await target.run('complete'));
       }
       case 'propose':
         return this.#propose(this.config as Config, step.members);
@@ -246,9 +386,23 @@ export class Membership {
     return this.#pool.get(name).run('adopt', [id, encodeEpoch(epoch), JSON.stringify(config), ...thresholds]);
   }
 
-  #trust({ name, id }: Member): Promise<unknown> {
+  /** The member until its next restart, after which it may have other data. */
+  #inThisRun({ name, id }: Member): RedisAcceptor {
     const server = this.#pool.get(name);
-    return server.run('trust', [id, server.status?.run ?? '']);
+    return new RedisAcceptor(server, id, server.status?.run ?? '');
+  }
+
+  async #trust(acceptors: readonly RedisAcceptor[]): Promise<boolean> {
+    return (await Promise.all(acceptors.map((acceptor) => acceptor.tryRun('trust')))).some(Boolean);
+  }
+
+  /** Without the merge, a read would return an older or a newer value depending on which servers answer first. */
+  async #rollBack(members: readonly Member[], from: readonly Member[]): Promise<boolean> {
+    const targets = members.map((member) => this.#inThisRun(member));
+    const sources = from.map((member) => this.#inThisRun(member));
+    for (const target of targets) if (!(await transferState(target, sources))) return false;
+    this.onRollback(members.map(({ name }) => name));
+    return this.#trust(targets);
   }
 
   async #propose(config: Config, members: readonly Member[]): Promise<boolean> {

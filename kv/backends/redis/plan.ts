@@ -3,26 +3,32 @@
  * itself. Steps are safe if several instances take them at once, or if they arrive late.
  *
  * A server that was restarted or emptied may have forgotten its promises, so it is replaced by itself under a new id
- * (PROTOCOL.md, 7.7). Only if that leaves no quorum do restarted servers continue with the data in their files.
+ * (PROTOCOL.md, 7.7). Only if that leaves no quorum do restarted servers continue with the data in their files, and
+ * those with stale files (progress.ts) only if the others are no quorum either.
  */
 import type { Config, Member } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { isComplete, mayVote, selectSources } from '../../paxos/transfer.ts';
 import { firstConfig, isClaimedBy, newMember, SERVERS_MAX } from './config.ts';
 import { redisError } from './error-messages.ts';
-import type { Status } from './server.ts';
-
-/** The statuses by address. Servers that are unavailable have no entry. */
-export type Statuses = ReadonlyMap<string, Status>;
+import type { Status, Statuses } from './status.ts';
 
 export type Outage =
-  'redis_no_quorum' | 'redis_bootstrapping' | 'redis_recovering' | 'redis_urls_disagree' | 'redis_majority_lost';
+  | 'redis_no_quorum'
+  | 'redis_bootstrapping'
+  | 'redis_recovering'
+  | 'redis_urls_disagree'
+  | 'redis_majority_lost'
+  | 'redis_moved'
+  | 'redis_upgrade_blocked';
 
 export type Step =
   | { readonly kind: 'idle' }
   | { readonly kind: 'blocked'; readonly reason: Outage }
   | { readonly kind: 'adopt'; readonly config: Config; readonly members: readonly Member[] }
-  | { readonly kind: 'trust'; readonly members: readonly Member[] }
+  | { readonly kind: 'trust' | 'upgrade'; readonly members: readonly Member[] }
+  /** Acknowledged writes may be lost. The members get what the sources still have, and are then trusted. */
+  | { readonly kind: 'rollback'; readonly members: readonly Member[]; readonly sources: readonly Member[] }
   /**
    * These go through the members in order and stop at the first refusal. If one instance completes a bootstrap while
    * another one abandons it, the first server therefore decides which of them continues.
@@ -34,7 +40,7 @@ export type Step =
 /** The role of the server at a member's address, with respect to a configuration. */
 export type Role =
   | 'unavailable'
-  /** The server holds another store, or is the same server as another member. It is never written to. */
+  /** The server holds another store, or is the same OS process as another member. It is never written to. */
   | 'foreign'
   | 'duplicate'
   /** The server is not this member, and needs a new id. */
@@ -50,6 +56,7 @@ export type Role =
 export function roleOf(member: Member, statuses: Statuses, config: Config): Role {
   const status = statuses.get(member.name);
   if (status === undefined) return 'unavailable';
+  if (isSecondAddress(member, statuses, config)) return 'duplicate';
   const { id, claim, isTrusted, syncedEpoch } = status;
   if (isMember(status, member, config)) {
     if (!isTrusted) return 'restarted';
@@ -67,8 +74,17 @@ export function roleOf(member: Member, statuses: Statuses, config: Config): Role
 export function votersOf(statuses: Statuses, config: Config): Member[] {
   return config.members.filter((member) => {
     const status = statuses.get(member.name);
-    return status?.isTrusted === true && isMember(status, member, config) && mayVote(config, status);
+    if (status?.isTrusted !== true || status.needsUpgrade || isSecondAddress(member, statuses, config)) return false;
+    return isMember(status, member, config) && mayVote(config, status);
   });
+}
+
+/** One OS process counts for one member, whatever databases and host names lead to it. */
+function isSecondAddress({ name }: Member, statuses: Statuses, config: Config): boolean {
+  const run = statuses.get(name)?.run;
+  const sharing = config.members.filter((member) => statuses.get(member.name)?.run === run);
+  const first = sharing.find((member) => isMember(statuses.get(member.name) as Status, member, config)) ?? sharing[0];
+  return first !== undefined && first.name !== name;
 }
 
 /** Two competing first configurations can list the same id. The server belongs to the one that it has taken. */
@@ -84,22 +100,54 @@ export function newestConfig(statuses: Statuses, seeds: readonly string[], known
   const configs = [...statuses.values()].flatMap(({ config }) => config ?? []);
   const ofStore = (cluster: string): Config[] => configs.filter((config) => config.cluster === cluster);
   const hasSeed = ({ cluster, members }: Config, seed: string): boolean =>
-    members.some(({ name }) => name === seed) || statuses.get(seed)?.config?.cluster === cluster;
+    members.some(({ name }) => name === seed) ||
+    (statuses.get(seed)?.config?.cluster === cluster && !mayBeCopy(seed, statuses));
   const isOurs = (config: Config): boolean =>
     config.cluster === known?.cluster || seeds.filter((seed) => hasSeed(config, seed)).length > seeds.length / 2;
   const [winner] = configs.filter(isOurs).toSorted((a, b) => ofStore(b.cluster).length - ofStore(a.cluster).length);
   if (winner === undefined) return null;
-  const candidates = [...(known?.cluster === winner.cluster ? [known] : []), ...ofStore(winner.cluster)];
+  // If all servers have restarted, they may have gone back to before the known configuration.
+  const isKnownValid =
+    known?.cluster === winner.cluster && known.members.some(({ name }) => statuses.get(name)?.isTrusted !== false);
+  const candidates = [...(isKnownValid ? [known] : []), ...ofStore(winner.cluster)];
   return candidates.reduce((newest, config) => (config.epoch > newest.epoch ? config : newest));
 }
 
-export function planStep(statuses: Statuses, seeds: readonly string[], config: Config | null): Step {
+/**
+ * Whether the server may have started from the files of a member at another address. Such a copy must not lead an
+ * instance, for example of a staging system, to the original servers.
+ */
+function mayBeCopy(address: string, statuses: Statuses): boolean {
+  const { isTrusted, run, config } = statuses.get(address) as Status;
+  return !isTrusted && config?.members.some(({ name }) => statuses.get(name)?.run === run) === false;
+}
+
+/** The addresses that most seeds have stored. Only their statuses can show that the seeds are not copies. */
+export function storedAddresses(statuses: Statuses, seeds: readonly string[]): string[] {
+  const configs = seeds.flatMap((seed) => statuses.get(seed)?.config ?? []);
+  const isCommon = ({ cluster }: Config): boolean =>
+    2 * configs.filter((config) => config.cluster === cluster).length > seeds.length;
+  return configs.filter(isCommon).flatMap(({ members }) => members.map(({ name }) => name));
+}
+
+/** `stale` has the addresses of the servers that are known to have lost writes. */
+export function planStep(
+  statuses: Statuses,
+  seeds: readonly string[],
+  config: Config | null,
+  stale: readonly string[],
+): Step {
   if (config === null) return planBootstrap(statuses, seeds);
   const survey = new Survey(statuses, config);
+  const old = survey.usable.filter((member) => survey.statusOf(member).needsUpgrade);
+  // The operator needs the old version to move the data to separate servers, and the upgrade would lock it out.
+  if (old.length > 0 && !survey.hasQuorum && survey.withRole('duplicate').length > 0)
+    return blocked('redis_upgrade_blocked');
+  if (old.length > 0) return { kind: 'upgrade', members: old };
   if (survey.isEveryServerPresent && !survey.hasData) return planEmptyStore(survey);
   const late = config.epoch > 1 ? survey.withRole('invited', 'behind') : [];
   if (late.length > 0) return { kind: 'adopt', config, members: late };
-  return planTransfer(survey) ?? (survey.hasQuorum ? planReplacement(survey) : planRecovery(survey));
+  return planTransfer(survey) ?? (survey.hasQuorum ? planReplacement(survey) : planRecovery(survey, stale));
 }
 
 /** The members of a configuration, together with the statuses of their servers. */
@@ -125,9 +173,12 @@ class Survey {
     return this.withRole('unavailable', 'foreign', 'duplicate').length === 0;
   }
 
+  get usable(): Member[] {
+    return this.withRole('stranger', 'invited', 'restarted', 'behind', 'incomplete', 'complete');
+  }
+
   get hasData(): boolean {
-    const usable = this.withRole('stranger', 'invited', 'restarted', 'behind', 'incomplete', 'complete');
-    return usable.some((member) => this.statusOf(member).syncedEpoch > 0);
+    return this.usable.some((member) => this.statusOf(member).syncedEpoch > 0);
   }
 
   get hasQuorum(): boolean {
@@ -140,13 +191,15 @@ function blocked(reason: Outage): Step {
 }
 
 function planBootstrap(statuses: Statuses, seeds: readonly string[]): Step {
+  if (storedAddresses(statuses, seeds).length > 0) return blocked('redis_moved');
   if ([...statuses.values()].some(({ config }) => config !== null)) return blocked('redis_urls_disagree');
   const members = seeds.flatMap((seed) => {
     const status = statuses.get(seed);
     return status === undefined ? [] : newMember(seed, status.claim, 1);
   });
   if (members.length === 0) return blocked('redis_no_quorum');
-  if (new Set(members.map(({ id }) => id)).size < seeds.length) return blocked('redis_bootstrapping');
+  if (new Set(members.map(({ name }) => statuses.get(name)?.run)).size < seeds.length)
+    return blocked('redis_bootstrapping');
   return { kind: 'adopt', config: firstConfig(members), members };
 }
 
@@ -188,10 +241,14 @@ function planReplacement(survey: Survey): Step {
  * Plans the recovery from restarted servers. It waits for all servers, because an unavailable server may have newer
  * data than the files of the others.
  */
-function planRecovery(survey: Survey): Step {
+function planRecovery(survey: Survey, stale: readonly string[]): Step {
   const restarted = survey.withRole('restarted');
   if (!survey.isEveryServerPresent) return blocked(restarted.length > 0 ? 'redis_recovering' : 'redis_no_quorum');
-  return restarted.length > 0 ? { kind: 'trust', members: restarted } : blocked('redis_majority_lost');
+  if (restarted.length === 0) return blocked('redis_majority_lost');
+  const intact = restarted.filter(({ name }) => !stale.includes(name));
+  if (intact.length > 0) return { kind: 'trust', members: intact };
+  const sources = survey.withRole('restarted', 'behind', 'incomplete', 'complete');
+  return { kind: 'rollback', members: restarted, sources };
 }
 
 /** An operator's request to add or remove one server (PROTOCOL.md, 7.10). */

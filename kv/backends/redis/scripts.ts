@@ -2,36 +2,102 @@
  * The Lua scripts that make a Redis server an acceptor. They follow paxos/acceptor.ts and paxos/transfer.ts, without
  * fast rounds. Each script is atomic, and its writes are in the append-only file before its reply is sent (3.5).
  *
- * A namespace is one hash, so a server loses all of it or nothing. Each register is a field `k<key>` (encoding.ts). The
- * other fields are:
+ * The data of a namespace is one hash, so a server loses all of it or nothing. Each register is a field `k<key>`
+ * (encoding.ts). The other fields are:
  *
- *   id, run                  the member id, and the `run_id` of the server process in which the data is trusted
+ *   format                   `FORMAT`. Every script refuses a hash with another format.
+ *   member, run              the member id, and the `run_id` of the server process in which the data is trusted
  *   claim                    what the server's next member id is made from (config.ts)
- *   epoch, config            the newest configuration that the server has adopted
+ *   epoch, configuration     the newest configuration that the server has adopted
  *   synced                   the epoch of its last state transfer, or 0
  *   toVote, toBeComplete     the lowest `synced` with which it votes, and with which it is complete (7.6)
  *   clock, floor             the clock and the low-water mark (2.3)
+ *   writes                   the number of batches that changed a register. With the epoch, it is the progress.
+ *   resumedAt                the progress with which the server last continued from its own files
+ *   witnessed                the progress of all members, as the last writer knew it (progress.ts)
+ *   config                   `OLD_VERSION_STOP`
+ *   snapshot, keptUntil      the id of a snapshot (archive.ts), and when it is dropped unless it is read
+ *   heldUntil                the server accepts no values until then, or until the snapshot's `release`
+ *
+ * A sorted set is the index of the hash (key-index.ts). Its last member is a marker that says how much of it has been
+ * built, so an index that was deleted or never built is recognized. While there is a snapshot, no key leaves the index,
+ * and a second hash has the earlier entry of each key that has changed.
  */
 import { createHash } from 'node:crypto';
+import { HOLD_MS } from '../../membership/snapshot-quorum.ts';
 import { NEXT_CONFIG_KEY } from './config.ts';
+import { INDEX_BUILT } from './status.ts';
+
+/** Version 0.1.0 wrote no format, and called the fields `member` and `configuration` `id` and `config`. */
+const FORMAT = '2';
+/**
+ * Version 0.1.0 parses the field `config` as JSON before it uses a server. It reports the syntax error, which quotes a
+ * text of up to 20 characters.
+ */
+const OLD_VERSION_STOP = 'Upgrade quorate';
+const FORMAT_FIELDS = `'format', '${FORMAT}', 'config', '${OLD_VERSION_STOP}'`;
 
 /** A server does nothing else while a script runs, so a script stops after it has handled this many bytes. */
 const PAGE_BYTES = 1 << 20;
+/** Keys may be large, so a script takes only this many from the index before it checks their size. */
+const MEMBERS_AT_ONCE = 32;
+/** A snapshot that has not been read for this long is dropped. */
+const SNAPSHOT_IDLE_MS = 60_000;
+
+/** The first character of the index's marker. It is not a byte, so the marker follows all keys. */
+const MARKER = '\u0100';
 
 /** The run id is read inside each script, because the server may restart between two commands. */
 const PRELUDE = `
-local HASH, NEXT_CONFIG = KEYS[1], 'k${NEXT_CONFIG_KEY}'
+local HASH, INDEX, BEFORE, NEXT_CONFIG = KEYS[1], KEYS[2], KEYS[3], 'k${NEXT_CONFIG_KEY}'
 local NO_EPOCH, NO_ROUND, NO_BALLOT = string.rep('0', 8), string.rep('0', 16), string.rep('0', 40)
-local run = string.match(redis.call('INFO', 'server'), 'run_id:(%w+)')
+local info = redis.call('INFO', 'server')
+local run = string.match(info, 'run_id:(%w+)')
+local function microseconds() return string.match(info, 'server_time_usec:(%d+)') end
 local function startsWith(text, prefix) return string.sub(text or '', 1, #prefix) == prefix end
+
+local head = redis.call('HMGET', HASH, 'format', 'member', 'epoch', 'writes', 'resumedAt')
+if head[1] and head[1] ~= '${FORMAT}' then return false end
+local id, epoch, writes, resumedAt = head[2], head[3] or NO_EPOCH, head[4] or NO_ROUND, head[5] or ''
+local session = run .. ' ' .. (id or '') .. ' ' .. resumedAt .. ' '
+
+-- Data that is restored into a running server has the right run id, but less progress than the caller has seen.
+local function distrustIfBehind(seen)
+  local isBehind = startsWith(seen, session) and seen > session .. epoch .. writes
+  if isBehind and redis.call('HDEL', HASH, 'run') == 1 then redis.call('HDEL', HASH, 'claim') end
+  return isBehind
+end
+
+local function indexState()
+  local marker = redis.call('ZRANGEBYLEX', INDEX, '[${MARKER}', '+')[1]
+  return marker and string.sub(marker, #'${MARKER}' + 1)
+end
+local function markIndex(state) redis.call('ZADD', INDEX, '0', '${MARKER}' .. state) end
 `;
 
-/** Returns nil unless the server is that member in that epoch (3.1). ARGV: id, epoch, ... */
+/**
+ * Returns nil unless the server is that member in that epoch (3.1). ARGV: id, epoch, ... The merge after a rollback
+ * passes the run id in place of the epoch, because it works on servers that are not trusted yet.
+ */
 const AS_MEMBER = `${PRELUDE}
-local state = redis.call('HMGET', HASH, 'id', 'run', 'epoch', 'synced', 'toVote', 'toBeComplete', 'clock', 'floor')
-if state[1] ~= ARGV[1] or state[2] ~= run or state[3] ~= ARGV[2] then return false end
-local epoch, clock, floor = state[3], state[7], state[8]
-local isVoter, isComplete = state[4] >= state[5], state[4] >= state[6]
+local state = redis.call('HMGET', HASH, 'run', 'synced', 'toVote', 'toBeComplete', 'clock', 'floor', 'snapshot')
+local isTrusted, isRollback = state[1] == run, ARGV[2] == run
+if id ~= ARGV[1] or not (isRollback or (isTrusted and epoch == ARGV[2])) then return false end
+local clock, floor, hasWritten = state[5], state[6], false
+local isVoter, isComplete = state[2] >= state[3], state[2] >= state[4]
+
+local snapshot, isHeld = state[7], false
+local function dropSnapshot()
+  redis.call('DEL', BEFORE)
+  redis.call('HDEL', HASH, 'snapshot', 'keptUntil', 'heldUntil')
+  snapshot = false
+end
+local function inMs(ms) return string.format('%.0f', microseconds() + 1000 * ms) end
+if snapshot then
+  local times, now = redis.call('HMGET', HASH, 'keptUntil', 'heldUntil'), tonumber(microseconds())
+  if not startsWith(snapshot, run) or now > tonumber(times[2] or times[1]) then dropSnapshot() end
+  isHeld = snapshot and times[2]
+end
 
 local function roundOf(ballot) return string.sub(ballot, 9, 24) end
 local function max(a, b) return a > b and a or b end
@@ -42,7 +108,7 @@ local function maxLowWater(a, b)
 end
 local function observe(ballot) clock = max(clock, roundOf(ballot)) end
 local function saveClockAndFloor()
-  if clock ~= state[7] or floor ~= state[8] then redis.call('HSET', HASH, 'clock', clock, 'floor', floor) end
+  if clock ~= state[5] or floor ~= state[6] then redis.call('HSET', HASH, 'clock', clock, 'floor', floor) end
 end
 
 local function parse(text)
@@ -57,16 +123,28 @@ end
 local function store(field, e)
   local text = e.promised .. e.acceptedAt .. e.lowWaterBefore .. e.acceptedEpoch .. e.chosen .. e.content
   redis.call('HSET', HASH, field, text)
+  hasWritten = true
   return text
+end
+
+-- A tombstone hides a key only once it is known to be chosen. Otherwise: A and B accept a value, A alone accepts a
+-- tombstone, a listing of A and C lacks the key, and a later read from B and C returns the value.
+local function reindex(field, position, entry)
+  if position == '' or not entry or entry.content == '' then return end
+  local member = position .. string.sub(field, 2)
+  if entry.chosen == '1' and startsWith(entry.content, '0') and not snapshot then redis.call('ZREM', INDEX, member)
+  else redis.call('ZADD', INDEX, '0', member) end
 end
 `;
 
 /**
- * Handles a batch of requests, and returns the clock and one reply for each request that fitted into the page.
- * ARGV: id, epoch, and for each request its kind, key, ballot, second ballot and content.
+ * Handles a batch of requests, and returns the clock, one reply for each request that fitted into the page, and the
+ * progress. ARGV: id, epoch, the session and progress that the caller has seen, the new value of `witnessed`, and the
+ * requests. They are one argument, because a client's cost is mostly per argument. Each begins with its kind, two
+ * ballots and three sizes, which are those of its key, its position in the index and its content.
  */
 const VOTE = `${AS_MEMBER}
-if not isVoter then return false end
+if not isVoter or distrustIfBehind(ARGV[3]) then return false end
 local handle = {}
 
 function handle.prepare(field, text, ballot)
@@ -79,13 +157,19 @@ function handle.prepare(field, text, ballot)
   return { 'promise', store(field, entry), floor }
 end
 
-function handle.accept(field, text, ballot, promised, content)
+function handle.accept(field, text, ballot, position, promised, content)
+  if isHeld then return {} end
   observe(promised)
   local entry = parse(text) or newEntry()
   local lowest = text and entry.promised or floor
   local isRepeated = entry.acceptedAt == ballot and (entry.chosen == '1' or entry.acceptedEpoch == epoch)
   if ballot < lowest and not isRepeated then return { 'nack', lowest, floor } end
-  if entry.acceptedAt ~= ballot then entry.acceptedAt, entry.chosen, entry.content = ballot, '0', content end
+  if entry.acceptedAt ~= ballot then
+    if snapshot then redis.call('HSETNX', BEFORE, field, text or '') end
+    local isCreated = startsWith(content, '1') and not startsWith(entry.content, '1')
+    entry.acceptedAt, entry.chosen, entry.content = ballot, '0', content
+    if isCreated then reindex(field, position, entry) end
+  end
   entry.promised, entry.acceptedEpoch = max(entry.promised, promised), epoch
   store(field, entry)
   return { 'accepted' }
@@ -95,45 +179,60 @@ function handle.read(field, text)
   return { 'state', text or '', floor }
 end
 
-function handle.chosen(field, text, ballot)
+function handle.chosen(field, text, ballot, position)
   local entry = parse(text)
   if entry and entry.acceptedAt == ballot and entry.chosen == '0' then
     entry.chosen = '1'
     store(field, entry)
+    if startsWith(entry.content, '0') then reindex(field, position, entry) end
   end
   return {}
 end
 
-function handle.purge(field, text, ballot, above)
-  local entry = isComplete and parse(text)
+function handle.purge(field, text, ballot, position, above)
+  local entry = isComplete and not snapshot and parse(text)
   if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised == ballot then
     observe(above)
     floor = maxLowWater(floor, above)
     redis.call('HSET', HASH, 'floor', floor)
     redis.call('HDEL', HASH, field)
+    redis.call('ZREM', INDEX, position .. string.sub(field, 2))
+    hasWritten = true
   end
   return {}
 end
 
-local replies, bytes = {}, 0
-for i = 3, #ARGV, 5 do
-  local field = 'k' .. ARGV[i + 1]
+local requests, at, replies, bytes = ARGV[5], 1, {}, 0
+local function take(size)
+  at = at + tonumber(size)
+  return string.sub(requests, at - tonumber(size), at - 1)
+end
+while at <= #requests do
+  local kind, ballot, second, keySize, positionSize, contentSize, keyAt =
+    string.match(requests, '^(%l+) (%d+) (%d*) (%d+) (%d+) (%d+) ()', at)
+  at = keyAt
+  local field = 'k' .. take(keySize)
+  local position = take(positionSize)
   local text = redis.call('HGET', HASH, field)
-  replies[#replies + 1] = handle[ARGV[i]](field, text, ARGV[i + 2], ARGV[i + 3], ARGV[i + 4])
+  replies[#replies + 1] = handle[kind](field, text, ballot, position, second, take(contentSize))
   bytes = bytes + #(text or '')
   if bytes >= ${PAGE_BYTES} then break end
 end
 saveClockAndFloor()
-return { clock, replies }
+if hasWritten then
+  writes = string.format('%016d', tonumber(writes) + 1)
+  redis.call('HSET', HASH, 'writes', writes, 'witnessed', ARGV[4])
+end
+return { clock, replies, epoch .. writes }
 `;
 
 /**
  * Returns the next cursor and a page of keys. The cursor contains the run id, because a restart changes the order.
- * ARGV: id, epoch, cursor (empty at both ends), prefix, and `all` or `garbage`.
+ * ARGV: id, epoch, cursor (empty at both ends), and `all` or `garbage`.
  */
 const SCAN = `${AS_MEMBER}
 local cursor = startsWith(ARGV[3], run) and string.sub(ARGV[3], #run + 1) or '0'
-local prefix, keys, visited, bytes = 'k' .. ARGV[4], {}, 0, 0
+local keys, visited, bytes = {}, 0, 0
 repeat
   -- HSCAN returns the values too, so it begins with few of them.
   local count = math.min(visited + 1, 16)
@@ -141,14 +240,46 @@ repeat
   for i = 1, #page[2], 2 do
     local field, text = page[2][i], page[2][i + 1]
     bytes = bytes + #field + #text
-    local isSelected = ARGV[5] == 'all' or string.sub(text, 130, 130) ~= '1'
-    if isSelected and startsWith(field, prefix) and field ~= NEXT_CONFIG then
+    local isSelected = ARGV[4] == 'all' or string.sub(text, 130, 130) ~= '1'
+    if isSelected and startsWith(field, 'k') and field ~= NEXT_CONFIG then
       keys[#keys + 1] = string.sub(field, 2)
     end
   end
   cursor, visited = page[1], visited + count
 until cursor == '0' or visited >= 1000 or bytes >= ${PAGE_BYTES}
 return { cursor == '0' and '' or run .. cursor, keys }
+`;
+
+/**
+ * Returns the members of the index between two positions, and whether more may follow. ARGV: id, epoch, the first
+ * position, the position after the last, and the limit.
+ */
+const RANGE = `${AS_MEMBER}
+if not isVoter or indexState() ~= '${INDEX_BUILT}' then return false end
+local from, limit, members, bytes = '[' .. ARGV[3], tonumber(ARGV[5]), {}, 0
+repeat
+  local count = math.min(limit - #members, ${MEMBERS_AT_ONCE})
+  local page = redis.call('ZRANGEBYLEX', INDEX, from, '(' .. ARGV[4], 'LIMIT', '0', tostring(count))
+  for _, member in ipairs(page) do members[#members + 1], bytes = member, bytes + #member end
+  if #page < count then return { members, '' } end
+  from = '(' .. page[count]
+until #members >= limit or bytes >= ${PAGE_BYTES}
+return { members, '1' }
+`;
+
+/**
+ * Adds a page of a scan to the index, unless the state of the index has changed since. ARGV: id, run id, the expected
+ * state, the next state, and pairs of key and position.
+ */
+const INDEX = `${AS_MEMBER}
+if indexState() ~= ARGV[3] then return false end
+for i = 5, #ARGV, 2 do
+  local field = 'k' .. ARGV[i]
+  reindex(field, ARGV[i + 1], parse(redis.call('HGET', HASH, field)))
+end
+markIndex(ARGV[4])
+if ARGV[3] ~= ARGV[4] then redis.call('ZREM', INDEX, '${MARKER}' .. ARGV[3]) end
+return 'ok'
 `;
 
 /** For a state transfer, returns the low-water mark and as many entries as fit into a page. ARGV: id, epoch, keys. */
@@ -164,13 +295,14 @@ return { floor, entries }
 
 /**
  * Merges one source's page into a member that may be voting. A complete member refuses, because a late page could bring
- * back a key that it has purged since. ARGV: id, epoch, the source's low-water mark, and pairs of key and entry.
+ * back a key that it has purged since. ARGV: id, epoch, the source's low-water mark, and for each key the key,
+ * its entry and its position in the index.
  */
 const MERGE = `${AS_MEMBER}
-if isComplete then return false end
+if isTrusted and (isComplete or isRollback) then return false end
 floor = maxLowWater(floor, ARGV[3])
 observe(floor)
-for i = 4, #ARGV, 2 do
+for i = 4, #ARGV, 3 do
   local field = 'k' .. ARGV[i]
   local own = parse(redis.call('HGET', HASH, field))
   local entry, source = own or newEntry(), ARGV[i + 1] == '' and newEntry() or parse(ARGV[i + 1])
@@ -180,10 +312,47 @@ for i = 4, #ARGV, 2 do
     source.promised, source.lowWaterBefore = max(entry.promised, source.acceptedAt), entry.lowWaterBefore
     source.acceptedEpoch = NO_EPOCH
     store(field, source)
+    reindex(field, ARGV[i + 2], source)
   elseif own then
     store(field, entry)
+    reindex(field, ARGV[i + 2], entry)
   end
 end
+saveClockAndFloor()
+return 'ok'
+`;
+
+/**
+ * The steps of a snapshot. A new snapshot replaces an earlier one. ARGV: id, epoch, the step, the id of the snapshot,
+ * and for `read` the keys.
+ */
+const SNAPSHOT = `${AS_MEMBER}
+local step, own = ARGV[3], run .. ARGV[4]
+if step == 'hold' then
+  if not isComplete or indexState() ~= '${INDEX_BUILT}' then return false end
+  dropSnapshot()
+  redis.call('HSET', HASH, 'snapshot', own, 'heldUntil', inMs(${HOLD_MS}))
+  return { redis.call('ZCARD', INDEX) - 1 }
+end
+if snapshot ~= own then return false end
+if step == 'close' then return { dropSnapshot() } end
+redis.call('HDEL', HASH, 'heldUntil')
+redis.call('HSET', HASH, 'keptUntil', inMs(${SNAPSHOT_IDLE_MS}))
+local entries, bytes = {}, 0
+for i = 5, #ARGV do
+  local field = 'k' .. ARGV[i]
+  entries[i - 4] = redis.call('HGET', BEFORE, field) or redis.call('HGET', HASH, field) or ''
+  bytes = bytes + #entries[i - 4]
+  if bytes >= ${PAGE_BYTES} then break end
+end
+return entries
+`;
+
+/** Raises the low-water mark. ARGV: id, epoch, the ballot. */
+const RAISE = `${AS_MEMBER}
+if not isVoter then return false end
+floor = maxLowWater(floor, ARGV[3])
+observe(floor)
 saveClockAndFloor()
 return 'ok'
 `;
@@ -195,15 +364,21 @@ return 'ok'
 `;
 
 /**
- * Returns the server's status. ARGV: random characters for a new claim, and 1 to test that the server accepts writes.
+ * Returns the server's status (status.ts). ARGV: random characters for a new claim or index, 1 to test that the server
+ * accepts writes, and the session and progress that the caller has seen.
  */
 const STATUS = `${PRELUDE}
-local state = redis.call('HMGET', HASH, 'id', 'run', 'synced', 'config', 'claim', NEXT_CONFIG)
+distrustIfBehind(ARGV[3])
+local state = redis.call('HMGET', HASH, 'id', 'run', 'synced', head[1] and 'configuration' or 'config', 'claim',
+  NEXT_CONFIG, 'witnessed', 'clock')
 -- A claim from another run may come from a backup, and may have been used since.
 local claim = startsWith(state[5], run) and state[5] or run .. ARGV[1]
 if claim ~= state[5] or ARGV[2] == '1' then redis.call('HSET', HASH, 'claim', claim) end
-local isTrusted, hasProposal = state[2] == run, #(state[6] or '') > 129
-return { run, claim, state[1] or '', state[3] or '0', state[4] or '', isTrusted and '1' or '', hasProposal and '1' or '' }
+if not indexState() and id then markIndex(ARGV[1]) end
+local function flag(is) return is and '1' or '' end
+return { run, claim, id or state[1] or '', state[3] or '0', state[4] or '', flag(state[2] == run),
+  flag(#(state[6] or '') > 129), flag(state[1]), session, epoch .. writes, resumedAt, state[7] or '{}',
+  string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', microseconds() }
 `;
 
 /**
@@ -211,34 +386,62 @@ return { run, claim, state[1] or '', state[3] or '0', state[4] or '', isTrusted 
  * takes only one first configuration. ARGV: id, epoch, configuration, toVote, toBeComplete.
  */
 const ADOPT = `${PRELUDE}
-local state = redis.call('HMGET', HASH, 'id', 'run', 'epoch', 'claim')
-local id, isTrusted, epoch, claim = state[1], state[2] == run, state[3], state[4]
+local state = redis.call('HMGET', HASH, 'run', 'claim')
+local isTrusted, claim = state[1] == run, state[2]
 if startsWith(claim, run) and startsWith(ARGV[1], claim .. '@') and (not id or tonumber(ARGV[2]) > 1) then
-  redis.call('DEL', HASH)
-  redis.call('HSET', HASH, 'id', ARGV[1], 'run', run, 'synced', NO_EPOCH, 'clock', NO_ROUND, 'floor', NO_BALLOT)
+  redis.call('DEL', HASH, INDEX, BEFORE)
+  markIndex('${INDEX_BUILT}')
+  redis.call('HSET', HASH, 'member', ARGV[1], 'run', run, 'synced', NO_EPOCH, 'clock', NO_ROUND, 'floor', NO_BALLOT,
+    ${FORMAT_FIELDS})
 elseif id ~= ARGV[1] or not isTrusted or epoch >= ARGV[2] then
   return false
 end
-redis.call('HSET', HASH, 'epoch', ARGV[2], 'config', ARGV[3], 'toVote', ARGV[4], 'toBeComplete', ARGV[5])
+redis.call('HSET', HASH, 'epoch', ARGV[2], 'configuration', ARGV[3], 'toVote', ARGV[4], 'toBeComplete', ARGV[5])
 redis.call('HDEL', HASH, NEXT_CONFIG)
 return 'ok'
 `;
 
 /** Continues with the data that survived a restart. ARGV: id, and the run id, since a later run may have other data. */
 const TRUST = `${PRELUDE}
-if redis.call('HGET', HASH, 'id') ~= ARGV[1] or run ~= ARGV[2] then return false end
+if id ~= ARGV[1] or run ~= ARGV[2] or redis.call('HGET', HASH, 'run') == run then return false end
+redis.call('HSET', HASH, 'resumedAt', epoch .. writes)
 redis.call('HSET', HASH, 'run', run)
 return 'ok'
 `;
 
 /** Empties a member that has never voted. ARGV: id. */
 const CLEAR = `${PRELUDE}
-if redis.call('HGET', HASH, 'id') ~= ARGV[1] or redis.call('HGET', HASH, 'synced') ~= NO_EPOCH then return false end
-redis.call('DEL', HASH)
+if id ~= ARGV[1] or redis.call('HGET', HASH, 'synced') ~= NO_EPOCH then return false end
+redis.call('DEL', HASH, INDEX)
 return 'ok'
 `;
 
-export type ScriptName = 'vote' | 'scan' | 'fetch' | 'merge' | 'complete' | 'status' | 'adopt' | 'trust' | 'clear';
+/** Converts the hash of version 0.1.0. Without `id` and its claim, every script of that version refuses to write. */
+const UPGRADE = `${PRELUDE}
+local old = redis.call('HMGET', HASH, 'id', 'config')
+if not old[1] then return false end
+redis.call('HSET', HASH, 'member', old[1], 'configuration', old[2], ${FORMAT_FIELDS})
+redis.call('HDEL', HASH, 'id', 'claim')
+-- An index may be left from an earlier upgrade, after which the hash was restored.
+redis.call('DEL', INDEX)
+return 'ok'
+`;
+
+export type ScriptName =
+  | 'vote'
+  | 'scan'
+  | 'range'
+  | 'index'
+  | 'fetch'
+  | 'merge'
+  | 'snapshot'
+  | 'raise'
+  | 'complete'
+  | 'status'
+  | 'adopt'
+  | 'trust'
+  | 'clear'
+  | 'upgrade';
 
 export interface Script {
   readonly text: string;
@@ -252,11 +455,16 @@ function script(text: string): Script {
 export const SCRIPTS: Readonly<Record<ScriptName, Script>> = {
   vote: script(VOTE),
   scan: script(SCAN),
+  range: script(RANGE),
+  index: script(INDEX),
   fetch: script(FETCH),
   merge: script(MERGE),
+  snapshot: script(SNAPSHOT),
+  raise: script(RAISE),
   complete: script(COMPLETE),
   status: script(STATUS),
   adopt: script(ADOPT),
   trust: script(TRUST),
   clear: script(CLEAR),
+  upgrade: script(UPGRADE),
 };

@@ -1,14 +1,18 @@
 /** The servers that an instance is connected to, by address, and descriptions of their problems. */
 import type { Config } from '../../paxos/messages.ts';
 import { redisError } from './error-messages.ts';
-import { roleOf, votersOf, type Statuses } from './plan.ts';
+import { roleOf, votersOf } from './plan.ts';
+import type { Progress } from './progress.ts';
 import { RedisServer, type ServerContext } from './server.ts';
+import type { Status, Statuses } from './status.ts';
 
 export class ServerPool {
+  readonly progress: Progress;
   readonly #context: ServerContext;
   readonly #servers: Map<string, RedisServer> = new Map();
 
   constructor(context: ServerContext) {
+    this.progress = context.progress;
     this.#context = context;
   }
 
@@ -40,7 +44,17 @@ export class ServerPool {
   }
 
   statuses(): Statuses {
-    return new Map([...this.#servers].flatMap(([address, { status }]) => (status ? [[address, status]] : [])));
+    const statuses = new Map<string, Status>();
+    for (const { address, status } of this.#servers.values()) if (status !== null) statuses.set(address, status);
+    return statuses;
+  }
+
+  /** The progress of all members as far as it is known, in the form in which the servers store it. */
+  witness({ cluster, members }: Config): string {
+    const statuses = this.statuses();
+    const known: Record<string, string> = {};
+    for (const { name } of members) known[name] = this.progress.knownOf(name, cluster, statuses);
+    return JSON.stringify(known);
   }
 
   /** Returns why the server at this address cannot be used, or null. */
@@ -50,7 +64,7 @@ export class ServerPool {
     const statuses = this.statuses();
     const member = config?.members.find(({ name }) => name === address);
     if (config === null || member === undefined) {
-      const [first] = [...statuses].find(([, { claim }]) => claim === status.claim) ?? [];
+      const [first] = [...statuses].find(([, { run }]) => run === status.run) ?? [];
       return first === address ? null : redisError('redis_duplicate', { address });
     }
     if (votersOf(statuses, config).includes(member)) return null;

@@ -1,41 +1,38 @@
 /** The connections to one Redis server, and its last known status. After any error they are closed and opened again. */
-import { QuorateError, type Env } from '../../../runtime/index.ts';
-import { messageOf, plainText } from '../../../runtime/internal.ts';
-import type { Config } from '../../paxos/messages.ts';
+import type { Env } from '../../../runtime/index.ts';
+import { messageOf } from '../../../runtime/internal.ts';
+import type { Inbox } from '../backend.ts';
 import type { Client } from './clients.ts';
 import { redisError } from './error-messages.ts';
+import type { Progress } from './progress.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
+import { checkSettings, failureOf } from './settings.ts';
+import { decodeStatus, type Status } from './status.ts';
 
 /** A connection with commands in flight is closed after this time without any reply. */
 export const SILENCE_MS = 3000;
 
-export interface Status {
-  readonly run: string;
-  readonly claim: string;
-  /** Empty if the server is not a member of any configuration. */
-  readonly id: string;
-  readonly syncedEpoch: number;
-  readonly config: Config | null;
-  /** False after a restart, because the server may have started from a backup. */
-  readonly isTrusted: boolean;
-  /** Whether the server has accepted a successor of its configuration. */
-  readonly hasProposal: boolean;
-}
-
 export interface ServerContext {
   readonly env: Env;
   readonly namespace: string;
+  readonly progress: Progress;
   createClient(address: string, onError: (error: unknown) => void): Client;
   /** A message on the namespace's channel. Null after subscribing, because earlier messages were missed. */
   onMessage(message: string | null): void;
+  /** Receives the messages on the channel of this node. */
+  readonly inbox: Inbox | undefined;
   /** Called when a server that was available has failed. */
   onFailure(): void;
+  /** Called when a server has continued from older data than it had, before it gets any further request. */
+  onRollback(address: string): void;
 }
 
 export class RedisServer {
   readonly address: string;
   /** Null while the server is unavailable. */
   status: Status | null = null;
+  /** The server's clock minus `env.now()`, as of the last status. */
+  clockBaseMs = 0;
   /** Why the server is unavailable. */
   failure: Error;
   readonly #context: ServerContext;
@@ -61,16 +58,21 @@ export class RedisServer {
 
   /** Connects if necessary and updates `status`. It never rejects, and returns at once if a poll is in flight. */
   async poll(): Promise<void> {
-    const { env } = this.#context;
+    const { env, progress } = this.#context;
+    const { address } = this;
     if (this.#inFlight.size > 0 && env.now() - this.#progressAtMs >= SILENCE_MS)
-      this.#fail(redisError('redis_silent', { address: this.address }));
+      this.#fail(redisError('redis_silent', { address }));
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {
       const isNew = this.#clients.length === 0;
       if (isNew) await this.#connect();
       const random = Buffer.from(env.randomBytes(8)).toString('hex');
-      const status = decodeStatus((await this.run('status', [random, isNew ? '1' : ''])) as string[]);
+      const reply = await this.#evaluate('status', [random, isNew ? '1' : '', progress.expectedOf(address)]);
+      if (reply === null) throw redisError('redis_newer_format', { address });
+      const status = decodeStatus(reply as string[]);
+      this.clockBaseMs = status.systemMs - env.now();
+      if (progress.onStatus(address, status)) this.#context.onRollback(address);
       if (this.#clients.length > 0) this.status = status;
       if (isNew) this.#context.onMessage(null);
     } catch (error) {
@@ -79,10 +81,14 @@ export class RedisServer {
     this.#isPolling = false;
   }
 
-  /** Resolves to null if the script refuses. */
+  /** Resolves to null if the script refuses. A new connection is not used before the status has been checked. */
   run(script: ScriptName, args: readonly string[]): Promise<unknown> {
+    return this.status === null ? Promise.reject(this.failure) : this.#evaluate(script, args);
+  }
+
+  #evaluate(script: ScriptName, args: readonly string[]): Promise<unknown> {
     const { sha, text } = SCRIPTS[script];
-    const rest = ['1', this.#name, ...args];
+    const rest = ['3', this.#name, `${this.#name}:$index`, `${this.#name}:$snapshot`, ...args];
     return this.#track((client) =>
       client.send(['EVALSHA', sha, ...rest]).catch((error: unknown) => {
         if (!messageOf(error).includes('NOSCRIPT')) throw error;
@@ -91,8 +97,9 @@ export class RedisServer {
     );
   }
 
-  publish(message: string): void {
-    this.#send(['PUBLISH', this.#name, message]).catch(() => undefined);
+  /** Publishes to all instances, or to the inbox of one node. */
+  publish(message: string, node?: string): void {
+    this.#send(['PUBLISH', this.#channelOf(node), message]).catch(() => undefined);
   }
 
   /**
@@ -121,6 +128,13 @@ export class RedisServer {
     await this.#track((client) => Promise.all([client.connect(), subscriber.connect()]));
     await checkSettings(this.address, (command) => this.#send(command));
     await this.#track(() => subscriber.subscribe(this.#name, (message) => this.#context.onMessage(message)));
+    const { inbox } = this.#context;
+    if (inbox !== undefined)
+      await this.#track(() => subscriber.subscribe(this.#channelOf(inbox.node), (message) => inbox.receive(message)));
+  }
+
+  #channelOf(node: string | undefined): string {
+    return node === undefined ? this.#name : `${this.#name}:$inbox:${node}`;
   }
 
   #send(command: readonly string[]): Promise<unknown> {
@@ -145,9 +159,7 @@ export class RedisServer {
   #fail(error: unknown): void {
     const { address, status } = this;
     const clients = this.#clients;
-    // A refused connection to several IP addresses has a code, but no message.
-    const why = plainText(messageOf(error) || String((error as { readonly code?: string }).code));
-    this.failure = error instanceof QuorateError ? error : redisError('redis_failed', { address, why });
+    this.failure = failureOf(address, error);
     this.status = null;
     this.#clients = [];
     for (const client of clients) client.close();
@@ -155,37 +167,4 @@ export class RedisServer {
     this.#inFlight.clear();
     if (status !== null) this.#context.onFailure();
   }
-}
-
-function decodeStatus([run = '', claim = '', id = '', synced, config, trusted, proposal]: readonly string[]): Status {
-  return {
-    run,
-    claim,
-    id,
-    syncedEpoch: Number(synced),
-    config: config ? (JSON.parse(config) as Config) : null,
-    isTrusted: trusted === '1',
-    hasProposal: proposal === '1',
-  };
-}
-
-/** Without these settings, a server could lose a write that it has acknowledged. */
-const REQUIRED_CONFIG = {
-  appendonly: 'yes',
-  appendfsync: 'always',
-  'no-appendfsync-on-rewrite': 'no',
-  'maxmemory-policy': 'noeviction',
-};
-const REQUIRED_INFO = { cluster_enabled: '0', role: 'master' };
-
-/** Rejects with `redis_settings`. */
-async function checkSettings(address: string, send: (command: string[]) => Promise<unknown>): Promise<void> {
-  const check = (option: string, expected: string, received = 'unknown'): void => {
-    if (received !== expected) throw redisError('redis_unsafe_setting', { address, option, received, expected });
-  };
-  const info = String(await send(['INFO']));
-  for (const [option, expected] of Object.entries(REQUIRED_INFO))
-    check(option, expected, new RegExp(`^${option}:(\\S*)`, 'm').exec(info)?.[1]);
-  for (const [option, expected] of Object.entries(REQUIRED_CONFIG))
-    check(option, expected, ((await send(['CONFIG', 'GET', option])) as string[])[1]);
 }

@@ -1,6 +1,34 @@
 /** The URLs of the `redis` option. An address is a URL without its credentials, so it can be stored and logged. */
+import { invalidType } from '../../../runtime/internal.ts';
 import { SERVERS_MAX } from './config.ts';
 import { redisError } from './error-messages.ts';
+
+/** What surrounds a URL that was copied from a file or a shell: white space, invisible characters, quotes, commas. */
+const PADDING = /^[\s\p{Cf}"'`,;]+|[\s\p{Cf}"'`,;]+$/gu;
+/** A password may contain these characters too, so they separate only where another URL follows. */
+const SEPARATOR = /[\s,;](?=["'`]?[a-z]+:\/\/)/i;
+
+/**
+ * Reads the `redis` option: an array of URLs, or one string that lists them. Returns the URLs in canonical form.
+ *
+ * @throws `badarg`
+ */
+export function readRedisUrls(value: unknown): string[] {
+  const texts = [value].flat().map((item: unknown) => {
+    if (typeof item === 'string' || item instanceof URL) return String(item);
+    throw invalidType('startQuorate', 'redis', 'a list of URLs such as redis://host:6379', item);
+  });
+  const entries = texts
+    .flatMap((text) =>
+      text
+        .replace(PADDING, '')
+        .replace(/^\[(.*)\]$/s, '$1')
+        .split(SEPARATOR),
+    )
+    .filter((entry) => entry.replace(PADDING, '') !== '');
+  if (entries.length === 0) throw redisError('redis_too_few_urls', { count: 0, limit: SERVERS_MAX });
+  return entries.map((entry, i) => parseUrl(entry, `redis[${i}]`).href);
+}
 
 export class ServerUrls {
   readonly addresses: readonly string[];
@@ -31,12 +59,45 @@ export class ServerUrls {
   }
 }
 
-/** The error does not repeat the URL, which may contain a password. */
-function parseUrl(text: string, argument: string): URL {
-  const url = URL.canParse(text) ? new URL(text) : null;
-  if (url === null || !/^rediss?:\/\/[^/]+(\/\d*)?$/.test(url.href) || url.search !== '' || url.hostname === '')
-    throw redisError('redis_invalid_url', { argument });
-  return url;
+function parseUrl(given: string, argument: string): URL {
+  const text = given.replace(PADDING, '');
+  const problem = problemOf(text);
+  if (problem !== null) throw redisError('redis_malformed_url', { argument, received: withoutSecrets(text), problem });
+  return Object.assign(new URL(text), { search: '' });
+}
+
+function problemOf(text: string): string | null {
+  const [, login = '', host, path = '', query = ''] = /^rediss?:\/\/(?:(.*)@)?([^/?#]*)([^?]*)(.*)$/is.exec(text) ?? [];
+  if (host === undefined) return 'it must start with redis:// or rediss://';
+  if (/[/?#]/.test(login)) return 'in a password, encode / as %2F, ? as %3F and # as %23';
+  if (!isDecodable(login)) return 'in a password, encode % as %25';
+  if (/[,;]/.test(host)) return 'each server needs a URL of its own, and a comma in a password must be encoded as %2C';
+  if (/[\s\p{C}]/u.test(host + path)) return 'it contains a space or an invisible character';
+  if (/[${}<>]/.test(host + path)) return 'it contains a variable or a placeholder that was not replaced';
+  if (host === '' || !URL.canParse(text)) return 'it needs a host, and its port must be a number up to 65535';
+  if (!/^(\/\d*)?$/.test(path)) return 'only the number of a database may follow the port';
+  // Hosting platforms recommend `family` for ioredis. The connections always try both IPv4 and IPv6.
+  if (!/^(\?(family=[046])?)?$/.test(query))
+    return 'the only query parameter is family. Write the other settings as in rediss://user:password@host:6380/2';
+  return null;
+}
+
+function isDecodable(text: string): boolean {
+  try {
+    decodeURIComponent(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A malformed URL can have a password anywhere, so this keeps only a scheme, and a host with a port or after an @. */
+function withoutSecrets(text: string): string {
+  const [, scheme = '', login, rest = ''] = /^([a-z]+:\/\/)?(.*@)?(.*)$/is.exec(text) ?? [];
+  const isHostCertain = login !== undefined && !/[?&]\w+=/.test(login);
+  const [host = ''] = (isHostCertain ? /^[^?#]*/ : /^[^:?#=]+:\d{1,5}(?=$|[/?#,;\s])/).exec(rest) ?? [];
+  const shown = `${scheme}${login === undefined ? '' : '***@'}${host}${host === rest ? '' : '***'}`;
+  return shown.replace(/[^ -~]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 function addressOf({ protocol, hostname, port, pathname }: URL): string {

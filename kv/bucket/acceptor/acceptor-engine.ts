@@ -116,6 +116,13 @@ export class AcceptorEngine implements LocalAcceptor {
     });
   }
 
+  /** Starts to build the table's index in the background, unless that is done. Returns whether the index is ready. */
+  ensureIndex(): boolean {
+    const { keys } = this.core;
+    if (!keys.isIndexed) this.#slicer.sweep(keys, keys.buildIndex(), () => undefined);
+    return keys.isIndexed;
+  }
+
   /** Records that requests were dropped, so that a later sweep fetches their values from other members. */
   noteDropped(): void {
     this.#isBehind = true;
@@ -153,8 +160,8 @@ export class AcceptorEngine implements LocalAcceptor {
   }
 
   #step(message: RegisterRequest, reply: (message: RegisterReply) => void): void {
-    // The disk cannot keep up, so the request is dropped. To the proposer this looks like a lost message.
-    if (this.#storage.isOverloaded && (message.kind === 'prepare' || message.kind === 'accept'))
+    // The disk cannot keep up, or a snapshot is being taken. To the proposer this looks like a lost message.
+    if (!this.#storage.isAccepting && (message.kind === 'prepare' || message.kind === 'accept'))
       return this.noteDropped();
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.onProposed(message);

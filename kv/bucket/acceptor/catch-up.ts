@@ -6,15 +6,15 @@
 import { hasCode, type RemoteName, type Self } from '../../../runtime/index.ts';
 import { innerOf, messageOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { CallError, GenServer } from '../../../supervisors/index.ts';
+import { ALL_KEYS } from '../../order.ts';
 import { isLower, sameBallot } from '../../paxos/ballot.ts';
 import { historyOf } from '../../paxos/change.ts';
 import type { Ballot, Config, Entry, Key, NodeName } from '../../paxos/messages.ts';
 import { transferQuorum } from '../../paxos/transfer.ts';
 import { acceptorName } from '../names.ts';
 import { logStoreError } from '../../servers/casts.ts';
-import { SHARDS } from '../../storage/keys/shards.ts';
 import type { StoredAcceptor } from '../../storage/table.ts';
-import { ENTRIES_PER_TURN, readKeysPage } from '../listing-pages.ts';
+import { INDEXING, PAGE_ENTRIES_MAX, readKeysPage } from '../listing-pages.ts';
 
 const REPLY_TIMEOUT_MS = 5000;
 /** The delay before retrying a member that did not answer. That member may be starting too. */
@@ -55,15 +55,14 @@ async function compareWithMembers(self: Self, bucket: string, target: CatchUpTar
 /** Compares all entries of one member with the local table. Returns false if the member stops answering. */
 async function compareWithMember(self: Self, acceptor: RemoteName, target: CatchUpTarget): Promise<boolean> {
   try {
-    for (let from = 0; from < SHARDS && !target.isCanceled();) {
-      const request = { kind: 'keys', selector: null, from } as const;
+    const { to } = ALL_KEYS;
+    for (let { from } = ALL_KEYS; from < to && !target.isCanceled();) {
+      const request = { kind: 'page', from, to, limit: PAGE_ENTRIES_MAX } as const;
       const answer = await GenServer.call(acceptor, request, { self, timeoutMs: REPLY_TIMEOUT_MS });
       if (answer === null) return false;
-      const { next, entries } = readKeysPage(answer, from);
-      for (const [i, [key, theirs]] of entries.entries()) {
-        if ((i + 1) % ENTRIES_PER_TURN === 0) await self.receive({ timeoutMs: 1, otherwise: null });
+      const { next, entries } = answer === INDEXING ? { next: from, entries: [] } : readKeysPage(answer, request);
+      for (const [key, theirs] of entries)
         if (isBehind(target.acceptor.keys.peek(key), theirs)) target.fetch(key, theirs.acceptedAt);
-      }
       from = next;
       await self.receive({ timeoutMs: PAUSE_MS, otherwise: null });
     }

@@ -143,6 +143,9 @@ export class Learner {
   readonly #proposed: Map<Key, ProposedCells> = new KeyMap();
   readonly #due: Set<Feed> = new Set();
   readonly #sendQueues: SendQueues;
+  /** In Postgres and Redis mode, this asks the backend for the changes that a feed selects. */
+  #follow: ((selector: Selector) => () => void) | null = null;
+  readonly #unfollow: WeakMap<Feed, () => void> = new WeakMap();
   /** The size of the cells that were added since the last eviction. */
   #addedBytes = 0;
 
@@ -155,14 +158,21 @@ export class Learner {
     return this.#feeds.size > 0;
   }
 
+  followWith(follow: (selector: Selector) => () => void): void {
+    this.#follow = follow;
+    for (const feed of this.#feeds) this.#unfollow.set(feed, follow(feed.selector));
+  }
+
   add(feed: Feed): void {
     this.#feeds.add(feed);
+    if (this.#follow !== null) this.#unfollow.set(feed, this.#follow(feed.selector));
     if (feed.selector.kind === 'key') addTo(this.#byKey, feed.selector.key, feed);
     else this.#byPrefix.add(feed.selector, feed);
   }
 
   delete(feed: Feed): void {
     this.#feeds.delete(feed);
+    this.#unfollow.get(feed)?.();
     if (feed.selector.kind === 'key') removeFrom(this.#byKey, feed.selector.key, feed);
     else this.#byPrefix.delete(feed.selector, feed);
     this.#due.delete(feed);

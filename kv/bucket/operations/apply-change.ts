@@ -17,7 +17,15 @@ import type { Cell, FencingRecord, Lifetime } from '../../paxos/messages.ts';
 export type ChangeFunction<T = unknown> = (value: T | null) => T | null;
 
 /** The result of a change function. Values are encoded, and null means that the key does not exist. */
-export type Applied =
+export type Applied = Result & {
+  /** The results of the changes that were combined into this one. */
+  readonly parts?: readonly Applied[];
+};
+
+/** A change function as it applies to a cell. */
+export type Apply = (cell: Cell | null) => Applied;
+
+type Result =
   /** Nothing needs to be written, and `value` is the current value. */
   | { readonly kind: 'keep'; readonly value: string | null }
   | { readonly kind: 'write'; readonly value: string | null }
@@ -72,16 +80,12 @@ export function applyChange(change: ChangeFunction, cell: Cell | null): Applied 
 }
 
 /** Wraps a change function for the proposer's step. The operation's result is an `Applied`. */
-export function changeOf(
-  change: ChangeFunction,
-  lifetime: Lifetime | null | 'kept',
-  guard: FencingRecord | null,
-): Change {
+export function changeOf(apply: Apply, lifetime: Lifetime | null | 'kept', guard: FencingRecord | null): Change {
   // The function always runs in its caller's async context. Otherwise a task that it starts would belong to the
   // proposer, and the failure of that task would terminate the proposer.
   const caller = new AsyncResource('quorate.change');
   return (cell, b) => {
-    const applied = caller.runInAsyncScope(applyChange, null, change, cell);
+    const applied = caller.runInAsyncScope(apply, null, cell);
     if (applied.kind !== 'write') return { draft: null, result: applied };
     const { draft, result } = withFencing(writeChange('any', applied.value, lifetime), guard)(cell, b);
     return { draft, result: result === 'fenced' ? fencedResult(cell, guard) : applied };

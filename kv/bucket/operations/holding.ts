@@ -50,8 +50,8 @@ export interface UnderLock {
    * - A key that is deleted, or fenced without a value, keeps its fencing record for 24 hours of system time.
    * - A key has one fencing record. It refuses another lock until that lock's holder calls `hold.fence(key)`.
    *
-   * A key knows only the tokens that it has received. A new holder should therefore call `hold.fence(key)` before it
-   * reads a value that it is going to change.
+   * A key knows only the tokens that it has received. A new holder therefore also passes `holding` to the `kv.get`
+   * of a value that it is going to change, which fences the key before it reads. `kv.update` needs no separate read.
    */
   readonly holding?: HeldLock;
 }

@@ -10,6 +10,7 @@ import {
   DURATION,
   findInvalidOption,
   isPositive,
+  numberHint,
   oneOf,
   POSITIVE_INTEGER,
   SIGNAL,
@@ -54,13 +55,15 @@ export interface ScanOptions extends Pick<CommonOptions, 'signal' | 'bucket'> {
    * Selects the keys with this prefix: the beginning of a string key, or the first elements of an array or tuple key.
    */
   readonly prefix?: unknown;
+  /** Starts after this key, which need not exist. To get the next page, pass the last key of the previous page. */
+  readonly after?: unknown;
   /** The maximum number of keys, a positive integer. Default: no limit. */
   readonly limit?: number;
 }
 
 /** Options for `PaxosKV.keys`. */
 export interface KeysOptions extends StatusOptions, ScanOptions {
-  /** Resolves to a tagged result instead of an array, so that a missing quorum is not mistaken for an empty bucket. */
+  /** Resolves to a tagged result, as `PaxosKV.get` does, instead of resolving to an array or rejecting. */
   readonly strict?: boolean;
 }
 
@@ -96,10 +99,10 @@ export interface Lifetimes {
    */
   readonly key?: unknown;
   /**
-   * The key expires at this system time, in milliseconds since the Unix epoch, or at once if that time has passed. A
+   * The key expires at this system time, a Date or milliseconds since the Unix epoch, or at once if it has passed. A
    * time more than two years in the past, such as a timestamp in seconds, fails with `invalid_value`.
    */
-  readonly until?: number;
+  readonly until?: number | Date;
 }
 
 /** Options for `PaxosKV.put`. */
@@ -137,6 +140,8 @@ export interface CheckedWriteOptions extends CheckedFencedOptions {
 const UNTIL_RULE = 'until must be a system time in milliseconds, as in now() + 60_000';
 /** An `until` further in the past than this is taken for a mistake, such as a timestamp in seconds. */
 const TWO_YEARS_MS = 730 * 86_400_000;
+/** A simulated clock may be so close to 1970 that ordinary durations look like timestamps. */
+const TIMESTAMP_MIN = 1e12;
 const LAST_DATE_MS = 8.64e15;
 export const TIMEOUT_MS_DEFAULT = 10_000;
 const EVENTS_MAX_DEFAULT = 1000;
@@ -152,7 +157,7 @@ const COMMON_RULES: OptionRules = { ...STATUS_RULES, noQuorum: oneOf('return', '
 const GET_RULES: OptionRules = { ...COMMON_RULES, default: ANY };
 const HOLDING_RULES: OptionRules = { ...COMMON_RULES, holding: ANY };
 const PUT_RULES: OptionRules = { ...HOLDING_RULES, pid: ANY, node: ANY, key: ANY, ttlMs: ANY, until: ANY };
-const SCAN_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, prefix: ANY, limit: LIMIT };
+const SCAN_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, prefix: ANY, after: ANY, limit: LIMIT };
 const KEYS_RULES: OptionRules = { ...SCAN_RULES, timeoutMs: DURATION, strict: BOOLEAN };
 const WATCH_RULES: OptionRules = { bucket: BUCKET, signal: SIGNAL, eventsMax: POSITIVE_INTEGER };
 
@@ -202,7 +207,11 @@ export function readWaitOptions(bucket: string | Atom, options: WaitOptions): Ch
 }
 
 /** The validated options of a listing. */
-type CheckedListingOptions = CheckedOptions & { readonly selector: Selector | null; readonly limit: number };
+export interface CheckedListingOptions extends CheckedOptions {
+  readonly selector: Selector | null;
+  readonly after: Key | null;
+  readonly limit: number;
+}
 
 export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_RULES): Checked<CheckedListingOptions> {
   const read = readCommon(options as CommonOptions, rules);
@@ -210,7 +219,12 @@ export function readScanOptions(options: ScanOptions, rules: OptionRules = SCAN_
   const { prefix, limit = Infinity } = options;
   const selector = prefix === undefined ? null : createPrefix(prefix, 'options.prefix');
   if (selector !== null && !selector.ok) return selector;
-  return { ok: true, value: { ...read.value, selector: selector?.value ?? null, limit } };
+  // Null is a valid key that sorts after all strings, so a cursor that starts as null would list nothing.
+  if (options.after === null)
+    return invalid('options.after', 'after is null; pass undefined to start at the first key');
+  const after = options.after === undefined ? null : encodeKey(options.after);
+  if (after !== null && !after.ok) return invalid(after.path.replace('key', 'options.after'), after.message);
+  return { ok: true, value: { ...read.value, selector: selector?.value ?? null, after: after?.value ?? null, limit } };
 }
 
 export function readKeysOptions(options: KeysOptions): Checked<CheckedListingOptions> {
@@ -247,16 +261,24 @@ export function readPutOptions(options: PutOptions): Checked<CheckedWriteOptions
 
 /** The system time at which the key expires, from `ttlMs` or `until`. It is null if the key does not expire. */
 function readExpiry({ ttlMs, until }: Lifetimes): Checked<number | null> {
-  if (ttlMs === undefined) return until === undefined ? { ok: true, value: null } : readUntil(until);
+  if (ttlMs === undefined)
+    return until === undefined ? { ok: true, value: null } : readUntil(until instanceof Date ? until.getTime() : until);
   if (until !== undefined) return invalid('options.ttlMs', 'ttlMs and until cannot be combined');
-  const expiry = typeof ttlMs === 'number' && ttlMs > 0 ? currentEnv().systemTime() + Math.ceil(ttlMs) : Infinity;
-  if (expiry > LAST_DATE_MS) return invalid('options.ttlMs', 'ttlMs must be a positive, finite number of milliseconds');
+  const nowMs = currentEnv().systemTime();
+  const expiry = typeof ttlMs === 'number' && ttlMs > 0 ? nowMs + Math.ceil(ttlMs) : Infinity;
+  if (
+    (ttlMs as unknown) instanceof Date ||
+    (nowMs > TIMESTAMP_MIN && typeof ttlMs === 'number' && Math.abs(ttlMs - nowMs) < TWO_YEARS_MS)
+  )
+    return invalid('options.ttlMs', 'ttlMs is a duration, but this is a point in time; pass it as until');
+  if (expiry > LAST_DATE_MS)
+    return invalid('options.ttlMs', `ttlMs must be a positive, finite number of milliseconds${numberHint(ttlMs)}`);
   return { ok: true, value: expiry };
 }
 
 function readUntil(until: number): Checked<number> {
   if (!Number.isFinite(until)) {
-    return invalid('options.until', UNTIL_RULE);
+    return invalid('options.until', `${UNTIL_RULE}${numberHint(until)}`);
   }
   if (until < currentEnv().systemTime() - TWO_YEARS_MS) {
     const year = until >= 0 ? `in ${new Date(until).getUTCFullYear()}` : 'long ago';

@@ -4,7 +4,7 @@ import { findScheduler, GEN_CALL, nameAtom, currentEnv, tuple2, type Scheduler }
 import { GenServer } from '../../../supervisors/index.ts';
 import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
 import { markInternal, tryCall } from '../../servers/processes.ts';
-import type { CheckedWriteOptions, CommonOptions } from './kv-options.ts';
+import type { CheckedWriteOptions, CommonOptions, WriteOptions } from './kv-options.ts';
 import type { Cell, Lifetime } from '../../paxos/messages.ts';
 import { plainStyle, type ResultStyle } from './results.ts';
 import { runRequest } from './run-request.ts';
@@ -30,7 +30,8 @@ export function withLifetime<T>(
   // Acceptors monitor only one process per key, so a key with a `pid` gets no anchor.
   const at = node === null || pid !== null ? null : (findScheduler() ?? null);
   const isLocalNode = at !== null && at.nodeName.name === node;
-  const lifetime = anchored({ pid, node, key: null, until }, isLocalNode ? at.whereis(ANCHOR) : undefined);
+  const isTtl = (options as WriteOptions).ttlMs !== undefined;
+  const lifetime = anchored({ pid, node, key: null, until, isTtl }, isLocalNode ? at.whereis(ANCHOR) : undefined);
   const asking = isLocalNode ? null : at;
   if (otherKey === null && asking === null) return run({ lifetime, timeoutMs });
   return resolveIncarnations(lifetime, read, options, asking).then(run);

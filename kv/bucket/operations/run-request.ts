@@ -21,6 +21,7 @@ import { localBucket, type LocalProposer } from '../context.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settle, type Settled } from '../requests.ts';
 import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
 import { decodeKey } from '../../key.ts';
+import { closedGate } from '../../calls/output-gate.ts';
 import { refuseNoNode } from '../../calls/scheduler.ts';
 import { pause } from '../../waiting.ts';
 import { isInChange } from './apply-change.ts';
@@ -40,6 +41,22 @@ const ABORT_MS = 100;
  * operation fails with `no_bucket` if the bucket does not run on this node.
  */
 export function runRequest<T>(
+  bucket: string,
+  request: OperationRequest,
+  options: CommonOptions,
+  style: ResultStyle<T>,
+): Promise<T> {
+  const gate = closedGate();
+  if (gate !== null)
+    return withErrorStyle(
+      gate.then(() => runNow(bucket, request, options, style)),
+      style,
+      options,
+    );
+  return runNow(bucket, request, options, style);
+}
+
+function runNow<T>(
   bucket: string,
   request: OperationRequest,
   options: CommonOptions,
@@ -112,6 +129,8 @@ export async function runOnLocalProposer<T>(
 ): Promise<T | null> {
   const { env } = at;
   const deadline = env.now() + request.timeoutMs;
+  const gate = closedGate();
+  if (gate !== null) await gate;
   for (let wasRunning = false; ; wasRunning = true) {
     if (options.signal?.aborted === true) throw aborted('not-applied');
     if (wasRunning && !isBucketRunning(at, bucket)) throw stopped(bucket, 'not-applied');

@@ -6,9 +6,18 @@ import { TermWriter } from '../../../runtime/internal.ts';
 import type { Env, Pid, Self } from '../../../runtime/index.ts';
 import type { Operation } from '../../paxos/operation.ts';
 import type { LocalProposer } from '../context.ts';
-import { createOperationOf, outcomesTerm, pushOutcome, readRuns, type Settle } from '../requests.ts';
+import {
+  createOperationOf,
+  outcomesTerm,
+  pushOutcome,
+  readRuns,
+  type OperationRequest,
+  type Settle,
+} from '../requests.ts';
 
-type Engine = Pick<LocalProposer, 'run' | 'cancel'>;
+interface Engine extends Pick<LocalProposer, 'cancel'> {
+  run(operation: Operation, request: OperationRequest): void;
+}
 
 /** The outcomes that wait to be sent to one client. */
 interface Outbox {
@@ -37,12 +46,12 @@ export class ClientService {
       const cancelKey = isCancellable ? operationKey(client, id) : null;
       const settle: Settle = (settled) => {
         if (cancelKey !== null) this.#cancellable.delete(cancelKey);
-        pushOutcome(this.#outboxOf(client).writer, id, settled, request.kind === 'put');
+        pushOutcome(this.#outboxOf(client).writer, id, settled, request);
         this.#armFlush();
       };
       const operation = createOperationOf(request, this.#env, now, settle);
       if (cancelKey !== null) this.#cancellable.set(cancelKey, operation);
-      this.#engine.run(operation);
+      this.#engine.run(operation, request);
     });
   }
 

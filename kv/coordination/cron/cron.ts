@@ -1,20 +1,22 @@
 /** The `cron` API: jobs that run once per tick in the whole cluster, on whichever instance claims the tick first. */
 import { abortWith, onAbort, runningScheduler, type Scheduler } from '../../../runtime/internal.ts';
 import { stateOfHolder } from '../../../supervisors/start/start.ts';
-import { KEEP, prefixOf } from '../../backends/registers.ts';
+import { listRegisters, rangeOf, selectorOf, termIn } from '../../backends/registers.ts';
 import { aborted, StoreError } from '../../errors.ts';
 import { currentScheduler, refuseNoNode } from '../../calls/scheduler.ts';
-import { assertArgument, coordinationError } from '../error-messages.ts';
+import { coordinationError } from '../error-messages.ts';
+import { cronError } from './error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
 import { isServiceExpected, noServiceError } from '../lock-server/client.ts';
-import { registersAt } from '../remote-registers.ts';
+import { registersAt } from '../registers.ts';
 import { assertValidOptions, SIGNAL_ONLY } from '../../calls/options.ts';
 import { Instance } from './instance.ts';
 import { isInRunOf, type Job } from './job.ts';
 import { assertName, readPlan, type ScheduleOptions } from './options.ts';
 import { DUE_MAX, enqueue, hasTick, manualTick, setPaused, type ScheduleRecord } from './record.ts';
-import { parseRecord, POLL_MS, recordKeyOf, ScheduleRegister, type Step } from './register.ts';
+import { parseRecord, POLL_MS, ScheduleRegister, type Step } from './register.ts';
+import { removeSchedule } from './removals.ts';
 import { pastTickOf, statusOf, type PastTick, type ScheduleStatus } from './status.ts';
 
 /** The result of `cron`: the handle of a schedule on this instance of the application. */
@@ -42,9 +44,19 @@ const instances: WeakMap<Scheduler, Map<string, Started>> = new WeakMap();
 /** After an instance dies, its lease has to expire before another instance continues. That takes up to two polls. */
 const UNCLAIMED_POLLS = 3;
 
+/** The schedules that this thread has started and not stopped. */
+export function schedulesAt(at: Scheduler): string[] {
+  return [...(instances.get(at)?.keys() ?? [])];
+}
+
+function refuseArguments(path: 'name' | 'job'): never {
+  throw cronError('cron_arguments', 'not-applied', { path });
+}
+
 function start(name: string, when: string | number | Date, job: Job, options: ScheduleOptions = {}): Scheduled {
+  if (typeof job !== 'function') refuseArguments('job');
+  if (typeof name !== 'string') refuseArguments('name');
   assertName('cron', name);
-  assertArgument('cron', 'job', typeof job === 'function', 'a function, as in cron(name, when, job)');
   const at = currentScheduler();
   const plan = readPlan(when, options, at.env.systemTime());
   if (!isServiceExpected(at)) throw noServiceError(at);
@@ -123,9 +135,8 @@ export async function runAndWait(
   const at = runningScheduler() ?? (await refuseNoNode());
   const tick = manualTick(name, at.env.systemTime());
   const queued = await updateExisting('cron.run', name, (record) => enqueue(record, tick), options.signal);
-  if (!hasTick(queued, tick.id)) throw coordinationError('cron_queue_full', 'not-applied', { name, limit: DUE_MAX });
-  if (isInRunOf(name) && queued.plan.overlap !== 'allow')
-    throw coordinationError('cron_run_queued', 'unknown', { name });
+  if (!hasTick(queued, tick.id)) throw cronError('cron_queue_full', 'not-applied', { name, limit: DUE_MAX });
+  if (isInRunOf(name) && queued.plan.overlap !== 'allow') throw cronError('cron_run_queued', 'unknown', { name });
   const register = new ScheduleRegister(at, name, options.signal);
   const unwatch = register.watch();
   try {
@@ -133,7 +144,7 @@ export async function runAndWait(
       const record = await register.read().catch(withUnknownOutcome);
       if (record === null || ![...record.due, ...record.running].some(({ id }) => id === tick.id)) {
         const ended = record?.past.findLast(({ id }) => id === tick.id);
-        if (ended === undefined) throw coordinationError('cron_outcome_lost', 'unknown', { name });
+        if (ended === undefined) throw cronError('cron_outcome_lost', 'unknown', { name });
         return pastTickOf(ended);
       }
       if (polls === UNCLAIMED_POLLS) continue;
@@ -162,29 +173,31 @@ async function updateExisting(
   step: Step,
   signal?: AbortSignal,
 ): Promise<ScheduleRecord> {
-  assertName(operation, name);
-  const at = runningScheduler() ?? (await refuseNoNode());
-  // `cron` returns before its plan is stored, and the caller may refer to the schedule immediately.
-  const registered = instances.get(at)?.get(name)?.registered;
-  if (registered !== undefined) await retryUntilAvailable(at, signal, () => registered);
+  const at = await untilRegistered(operation, name, signal);
   const record = await new ScheduleRegister(at, name, signal).update(step);
-  if (record === null) throw coordinationError('cron_not_found', 'not-applied', { operation, name, path: 'name' });
+  if (record === null) throw cronError('cron_not_found', 'not-applied', { operation, name, path: 'name' });
   return record;
 }
 
+/** `cron` returns before its plan is stored, and the caller may refer to the schedule immediately. */
+async function untilRegistered(operation: string, name: string, signal?: AbortSignal): Promise<Scheduler> {
+  assertName(operation, name);
+  const at = runningScheduler() ?? (await refuseNoNode());
+  const registered = instances.get(at)?.get(name)?.registered;
+  if (registered !== undefined) await retryUntilAvailable(at, signal, () => registered);
+  return at;
+}
+
 /**
- * Deletes a schedule with its history, and resolves to whether it existed. Stop its instances first, or they create it
- * again. Rejects like `kv.delete`.
+ * Deletes a schedule with its history, and resolves to whether it existed. No instance starts another run until `cron`
+ * is called with this name again. Rejects like `kv.delete`.
  *
  * ```ts
  * await cron.remove('report');
  * ```
  */
 async function remove(name: string): Promise<boolean> {
-  assertName('cron.remove', name);
-  const at = runningScheduler() ?? (await refuseNoNode());
-  const { isWritten } = await registersAt(at).change(recordKeyOf(name), (stored) => (stored === null ? KEEP : null));
-  return isWritten;
+  return removeSchedule(await untilRegistered('cron.remove', name), name);
 }
 
 /**
@@ -198,8 +211,8 @@ async function remove(name: string): Promise<boolean> {
 async function list(): Promise<ScheduleStatus[]> {
   const at = runningScheduler() ?? (await refuseNoNode());
   const schedules: ScheduleStatus[] = [];
-  for await (const { value } of registersAt(at).list(prefixOf('$cron', 'schedule'))) {
-    const record = parseRecord(value);
+  for await (const stored of listRegisters(registersAt(at), rangeOf(selectorOf('$cron', 'schedule')))) {
+    const record = parseRecord(termIn(stored));
     if (record !== null) schedules.push(statusOf(record));
   }
   return schedules.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -229,3 +242,6 @@ export const cron: typeof start & {
   readonly remove: typeof remove;
   readonly list: typeof list;
 } = Object.assign(start, { pause, resume, run, remove, list });
+
+// Code that was written for node-cron learns what to call instead.
+Object.defineProperty(cron, 'schedule', { value: () => refuseArguments('name') });

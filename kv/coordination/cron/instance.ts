@@ -7,7 +7,7 @@ import { equalTerms, innerOf, onAbort, samePid, type Scheduler } from '../../../
 import { asListener, markInternal } from '../../servers/processes.ts';
 import { STOPPING } from '../../servers/casts.ts';
 import { pause } from '../../waiting.ts';
-import { coordinationError } from '../error-messages.ts';
+import { cronError } from './error-messages.ts';
 import { log } from '../log-messages.ts';
 import { ignoreStoreError } from '../retry.ts';
 import { isServiceExpected } from '../lock-server/client.ts';
@@ -23,6 +23,7 @@ import {
   type ScheduleRecord,
 } from './record.ts';
 import { POLL_MS, ScheduleRegister } from './register.ts';
+import { wasRemoved } from './removals.ts';
 
 /** Each instance claims a tick after a random delay, so that the others usually see the claim and do not compete. */
 const SPREAD_MS = 50;
@@ -57,6 +58,8 @@ export class Instance {
   /** The runs that this instance is declaring dead. */
   readonly #suspected: Set<string> = new Set();
   #previous: ScheduleRecord | null = null;
+  /** The last record before `cron.remove`. It is remembered, because the list of removals is bounded. */
+  #removed: ScheduleRecord | null = null;
   #claims = 0;
 
   constructor(self: Self, spec: InstanceSpec) {
@@ -111,18 +114,25 @@ export class Instance {
   /** Accesses the register one operation at a time, so that it never sees an older record after a newer one. */
   async #follow(): Promise<void> {
     const { env } = this.#at;
-    for (let record = await this.#storePlan(); !this.#self.signal.aborted;) {
-      // The schedule was removed, or the store has lost its data.
-      record ??= await this.#storePlan();
+    let record = await (this.#previous === null ? this.#storePlan() : this.#register.read());
+    while (!this.#self.signal.aborted) {
+      // Unless the schedule was removed, the store has lost its data.
+      if (record === null && !(await this.#isRemoved())) record = await this.#storePlan();
       if (record !== null) this.#observe(record);
       const leftMs = record !== null && this.#canClaim() ? nextAdvanceMs(record) - env.systemTime() : Infinity;
-      // All schedules of a thread poll at the same moment, so that an idle thread wakes up rarely.
-      const pollMs = POLL_MS - (env.now() % POLL_MS);
-      const isTickNext = leftMs <= pollMs;
-      const waitMs = isTickNext ? Math.max(0, leftMs) + env.random() * SPREAD_MS : pollMs;
+      const isTickNext = leftMs <= POLL_MS - (env.now() % POLL_MS);
+      const waitMs = isTickNext ? Math.max(0, leftMs) + env.random() * SPREAD_MS : Infinity;
       const hasChanged = await this.#register.waitForChange(waitMs);
       record = await (isTickNext && !hasChanged && this.#canClaim() ? this.#claim() : this.#register.read());
     }
+  }
+
+  async #isRemoved(): Promise<boolean> {
+    const seen = this.#previous;
+    if (seen === null || (seen !== this.#removed && !(await wasRemoved(this.#at, seen, this.#self.signal))))
+      return false;
+    this.#removed = seen;
+    return true;
   }
 
   /** The plan of the instance that started last applies to all instances. */
@@ -134,7 +144,7 @@ export class Instance {
       if (record !== null && (!isFirst || equalTerms(record.plan, plan))) return record;
       const next = applyPlan(record, name, plan, nowMs, random);
       // A recreated record does not show whether a date in the past has run, so that date is dropped.
-      return isFirst ? next : { ...next, decidedMs: nowMs };
+      return isFirst ? next : { ...next, decidedMs: nowMs, isPaused: this.#previous?.isPaused === true };
     });
     onRegistered();
     return stored;
@@ -187,7 +197,7 @@ export class Instance {
       if (samePid(run.runner, self.pid)) {
         const abort = localClaims.get(run.claim);
         if (abort === undefined) this.#suspect(run, null);
-        else if (run.isReplaced) asListener(() => abort.abort(coordinationError('cron_run_replaced', 'unknown', {})));
+        else if (run.isReplaced) asListener(() => abort.abort(cronError('cron_run_replaced', 'unknown', {})));
       } else if (!this.#remote.has(key)) this.#remote.set(key, { run, ref: self.monitor(run.runner) });
     }
     for (const [key, { run, ref }] of this.#remote) {

@@ -1,12 +1,13 @@
 /** One run of a job. It has its own process, and holds a lock so that other instances can tell when it is dead. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { hasCode, type Env, type Self } from '../../../runtime/index.ts';
+import { hasCode, type Self, type TimerHandle } from '../../../runtime/index.ts';
 import { describeValue, explainReason, innerOf, onAbort, showSafely } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
-import { coordinationError } from '../error-messages.ts';
+import { cronError } from './error-messages.ts';
 import type { Hold } from '../locks/hold.ts';
 import { runWithLocks } from '../locks/with-lock.ts';
 import { ignoreStoreError } from '../retry.ts';
+import { countRun } from '../run-counts.ts';
 import { begin, decide, end, requeue, GRACE_MS, runOf, type Outcome, type Run } from './record.ts';
 import { ScheduleRegister, type Step } from './register.ts';
 
@@ -66,21 +67,22 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, contr
   };
   const callJob = async (lock: Hold, timeoutMs: number | null): Promise<void> => {
     const { signal } = abort;
-    const timeOut = (ms: number): void =>
-      abort.abort(coordinationError('cron_timed_out', 'unknown', { timeoutMs: ms }));
+    const timeOut = (ms: number): void => abort.abort(cronError('cron_timed_out', 'unknown', { timeoutMs: ms }));
     const timer = timeoutMs === null ? null : at.env.setTimer(timeoutMs, () => timeOut(timeoutMs));
     const unlisten = onAbort(lock.signal, () => abort.abort(lock.signal.reason));
     const argument = { tick: run.id, plannedAt: new Date(run.plannedMs), attempt: run.attempt, signal, lock };
     setOutcome('died');
     control.isInJob = true;
     try {
-      await Promise.race([currentRun.run({ name, self }, job, argument), rejectAfterGrace(at.env, signal)]);
+      await awaitJob(self, signal, () => currentRun.run({ name, self }, job, argument));
       setOutcome('done');
+      countRun(at, 'cron', name, 'done');
     } catch (error) {
       const reason = signal.reason as StoreError | undefined;
       const outcome = ABORT_OUTCOMES[reason?.code ?? ''] ?? 'failed';
       if (outcome === 'failed') failures.push(reason ?? error);
       setOutcome(outcome, describeError(reason ?? error));
+      countRun(at, 'cron', name, outcome);
     } finally {
       control.isInJob = false;
       timer?.cancel();
@@ -101,16 +103,33 @@ export async function runJob(self: Self, name: string, run: Run, job: Job, contr
     ignoreStoreError(error); // The lock was lost, or was refused because the node is stopping.
     await register.update(finish).catch(ignoreStoreError);
   });
-  // A job that was abandoned inside `receive` would never release its own locks.
-  const process = at.find(self.pid);
-  if (process?.waiting === true) process.isInterrupted = true;
   if (failures.length > 0) throw failures[0];
 }
 
-function rejectAfterGrace(env: Env, signal: AbortSignal): Promise<never> {
-  return new Promise((_, reject) =>
-    onAbort(signal, () => void env.setTimer(GRACE_MS, () => reject(signal.reason as Error), true)),
-  );
+/**
+ * Waits for the end of the job, however long it ignores its signal, because the next run must not start beside it. A
+ * job that outlasts its grace period has failed. If it waits for a message then, it is ended by closing its mailbox.
+ */
+function awaitJob(self: Self, signal: AbortSignal, start: () => unknown): Promise<void> {
+  const at = innerOf(self).scheduler;
+  let isOverdue = false;
+  let timer: TimerHandle | undefined;
+  return new Promise<void>((resolve, reject) => {
+    const onOverdue = (): void => {
+      isOverdue = true;
+      const process = at.find(self.pid);
+      if (process?.waiting !== true) return;
+      process.isInterrupted = true;
+      process.abandonedWait = 'call';
+      process.close();
+      reject(signal.reason as Error);
+    };
+    const unlisten = onAbort(signal, () => (timer = at.env.setTimer(GRACE_MS, onOverdue, true)));
+    const run = async (): Promise<unknown> => await start();
+    void run()
+      .then(() => (isOverdue ? reject(signal.reason as Error) : resolve()), reject)
+      .finally(() => (unlisten(), timer?.cancel()));
+  });
 }
 
 /** A job can throw any value, and reading its message can throw too. */

@@ -1,12 +1,15 @@
 /** The arguments of `cron`, and their validation. */
-import { assertValidOptions, oneOf, SIGNAL, type OptionRules } from '../../calls/options.ts';
-import { coordinationError, invalidArgument } from '../error-messages.ts';
+import { assertValidOptions, invalidOption, oneOf, SIGNAL, type OptionRules } from '../../calls/options.ts';
+import { isString } from '../../servers/shape.ts';
+import { invalidArgument } from '../error-messages.ts';
+import { readExpression } from './expression.ts';
 import type { Plan } from './record.ts';
-import { dateOf, findSyntaxError, tickAfter } from './ticks.ts';
+import { dateOf } from './ticks.ts';
+import { readTimeZone } from './time-zone.ts';
 
 /** The options of `cron`. */
 export interface ScheduleOptions {
-  /** The time zone of the expression, such as `Europe/Berlin`. Default: UTC. */
+  /** The time zone of the expression, such as `Europe/Berlin` or `+02:00`. Default: UTC. */
   readonly timeZone?: string;
   /**
    * What happens to ticks that are more than a minute late, because no instance was running or there was no quorum:
@@ -42,6 +45,8 @@ export const CHOICES = {
 const INTERVAL_MS_MIN = 100;
 /** The limit for durations that are added to an instant, so that the sum is a valid `Date`. */
 const CENTURY_MS = 100 * 366 * 24 * 3_600_000;
+/** A larger number is a timestamp, which as an interval would not tick for decades. */
+const TIMESTAMP_MS_MIN = 1e12;
 /** The record repeats the name in the id of every tick, and has to fit into a register. */
 const NAME_LENGTH_MAX = 500;
 
@@ -53,13 +58,19 @@ const RULES: OptionRules = {
   missed: oneOf(...CHOICES.missed),
   overlap: oneOf(...CHOICES.overlap),
   onDeath: oneOf(...CHOICES.onDeath),
-  timeZone: [
-    (timeZone) => typeof timeZone === 'string' && findSyntaxError({ when: INTERVAL_MS_MIN, timeZone }) === null,
-    "the name of a time zone, such as 'Europe/Berlin'",
-  ],
+  timeZone: [isString, "the name of a time zone, such as 'Europe/Berlin'"],
   timeoutMs: [(ms) => ms === null || (isDelay(ms) && ms !== 0), 'a positive number of milliseconds, up to a century'],
   jitterMs: [isDelay, 'a number of milliseconds, up to a century'],
   signal: SIGNAL,
+};
+
+/** What to write instead of the options of other schedulers. */
+const FOREIGN_OPTIONS: Readonly<Record<string, string>> = {
+  timezone: 'timeZone',
+  tz: 'timeZone',
+  utcOffset: "timeZone: '+02:00'",
+  noOverlap: "overlap: 'skip'",
+  maxRandomDelay: 'jitterMs',
 };
 
 export function assertName(operation: string, name: unknown): void {
@@ -69,26 +80,23 @@ export function assertName(operation: string, name: unknown): void {
 
 /** @throws `invalid_value` */
 export function readPlan(when: unknown, options: ScheduleOptions, nowMs: number): Plan {
+  for (const [name, own] of Object.entries(FOREIGN_OPTIONS))
+    if (name in Object(options)) throw invalidOption('cron', `options.${name}`, `write ${own} instead of ${name}`);
   assertValidOptions('cron', options, RULES);
   const { missed = 'skip', overlap = 'skip', onDeath = 'report' } = options;
-  const { timeZone = 'UTC', timeoutMs = null, jitterMs = 0 } = options;
+  const { timeoutMs = null, jitterMs = 0 } = options;
+  const timeZone = readTimeZone(options.timeZone ?? 'UTC');
   return { when: readWhen(when, timeZone, nowMs), timeZone, missed, overlap, onDeath, timeoutMs, jitterMs };
 }
 
 function readWhen(when: unknown, timeZone: string, nowMs: number): string | number {
-  if (isInterval(when)) return when as number;
+  if (typeof when === 'string') return readExpression(when, timeZone, nowMs);
+  if (isInterval(when) && Number(when) < TIMESTAMP_MS_MIN) return when as number;
   // A date in the past is valid, or an application could not restart after its job has run.
   if (when instanceof Date && dateOf(when.toJSON()) !== null) return when.toISOString();
-  if (typeof when !== 'string')
-    throw invalidArgument(
-      'cron',
-      'when',
-      `a cron expression, a valid Date, or whole milliseconds from ${INTERVAL_MS_MIN} to a century`,
-    );
-  const plan = { when, timeZone };
-  const detail = findSyntaxError(plan);
-  const fields = { path: 'when', expression: when.length > 80 ? `${when.slice(0, 77)}...` : when };
-  if (detail !== null) throw coordinationError('cron_invalid_expression', 'not-applied', { ...fields, detail });
-  if (dateOf(when) !== null || tickAfter({ plan, sinceMs: 0 }, nowMs) !== null) return when;
-  throw coordinationError('cron_never_matches', 'not-applied', fields);
+  throw invalidArgument(
+    'cron',
+    'when',
+    `a cron expression, a valid Date, or an interval of at least ${INTERVAL_MS_MIN} whole milliseconds. For a timestamp, pass new Date(ms)`,
+  );
 }

@@ -187,7 +187,7 @@ export function begin(record: ScheduleRecord, claim: Claim, nowMs: number): Sche
   if (run?.isPending !== true) return record;
   const { timeoutMs } = record.plan;
   const untilNextMs = Math.min((nextTickMs(record) ?? Infinity) - nowMs, STUCK_MS.max);
-  // A run with a timeout is stuck only if it blocks its thread, so that the timeout cannot end it.
+  // A run with a timeout is stuck only if it ignores its signal or blocks its thread.
   const warnAtMs = nowMs + (timeoutMs === null ? Math.max(untilNextMs, STUCK_MS.min) : timeoutMs + 2 * GRACE_MS);
   const begun = { ...run, isPending: false, warnAtMs };
   return { ...record, running: record.running.map((other) => (other === run ? begun : other)) };

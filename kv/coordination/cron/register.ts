@@ -1,19 +1,25 @@
 /** Reads, changes and watches the register of a schedule. */
 import { isPid } from '../../../runtime/index.ts';
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
-import { KEEP, registerKey, type RegisterKey, type Versioned } from '../../backends/registers.ts';
+import { Follower } from '../../backends/follower.ts';
+import {
+  bytesOf,
+  KEEP,
+  registerKey,
+  termIn,
+  type RegisterChange,
+  type RegisterKey,
+  type RegisterState,
+} from '../../backends/registers.ts';
 import { isCount, isBoolean, isString, listOf, object, orNull, type Shape } from '../../servers/shape.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
-import { registersAt } from '../remote-registers.ts';
+import { registersAt } from '../registers.ts';
 import { CHOICES, isDelay, isInterval } from './options.ts';
 import { hasTick, LATE_MS, OUTCOMES, RUNNING_MAX, runOf, tickOf, type Plan, type ScheduleRecord } from './record.ts';
 import { findSyntaxError, tickAfter } from './ticks.ts';
 
-/**
- * The register is also polled, because hints can be lost, the clock can be set, and timers stop while the machine
- * sleeps.
- */
+/** A poll also makes up for a clock that was set, and for timers that have stopped while the machine slept. */
 export const POLL_MS = 5000;
 
 export type Step = (record: ScheduleRecord, nowMs: number) => ScheduleRecord;
@@ -31,7 +37,10 @@ export class ScheduleRegister {
   readonly name: string;
   readonly #key: RegisterKey;
   readonly #signal: AbortSignal | undefined;
-  #hasChanged = false;
+  #follower: Follower | null = null;
+  /** The version that was returned last, and whether the follower has reported a state since then. */
+  #version = -1;
+  #hasState = false;
   #endWait: (() => void) | null = null;
 
   constructor(at: Scheduler, name: string, signal?: AbortSignal) {
@@ -42,9 +51,10 @@ export class ScheduleRegister {
   }
 
   async read(): Promise<ScheduleRecord | null> {
-    this.#hasChanged = false;
-    const stored = await retryUntilAvailable(this.at, this.#signal, () => registersAt(this.at).read(this.#key));
-    return parseRecord(stored?.value);
+    const follower = this.#follower;
+    // The follower is up to date after a hint or a poll. After an abort, the operation below rejects.
+    if (follower !== null && this.#hasState && this.#signal?.aborted !== true) return this.#take(follower.state);
+    return this.upsert(() => null);
   }
 
   update(step: Step): Promise<ScheduleRecord | null> {
@@ -60,42 +70,56 @@ export class ScheduleRegister {
   ): Promise<ScheduleRecord | null> {
     const { at, name } = this;
     let report = (): void => undefined;
-    const change = (stored: Versioned | null, isUncertain: boolean): unknown => {
-      const before = parseRecord(stored?.value);
+    const change = (stored: RegisterState, isUncertain: boolean): ReturnType<RegisterChange> => {
+      const before = parseRecord(termIn(stored));
       const after = step(before, at.env.systemTime());
       report = () => {
         if (before !== null && after !== null) logChanges(at, before, after);
-        else if (stored !== null && after !== null) log(at, { code: 'cron_record_reset', schedule: name });
+        else if (stored.bytes !== null && after !== null) log(at, { code: 'cron_record_reset', schedule: name });
       };
       // Only a write prevents an earlier attempt with an unknown outcome from taking effect later.
-      return after === null || (after === before && !isUncertain) ? KEEP : after;
+      return after === null || (after === before && !isUncertain) ? KEEP : bytesOf(after);
     };
-    const { current, isWritten } = await retryUntilAvailable(at, this.#signal, (isUncertain) =>
-      registersAt(at).change(this.#key, (stored) => change(stored, isUncertain)),
-    );
-    if (isWritten) report();
-    return parseRecord(current?.value);
-  }
-
-  /** Makes `waitForChange` react to writes and to the signal, until the returned function is called. */
-  watch(): () => void {
-    const wake = (): void => this.wake();
-    const ends = [registersAt(this.at).onChange(this.#key, wake), onAbort(this.#signal, wake)];
-    return () => ends.forEach((end) => end());
-  }
-
-  wake(): void {
-    this.#hasChanged = true;
-    this.#endWait?.();
-  }
-
-  /** Resolves to true as soon as the register may have changed since the last `read`, or to false at the timeout. */
-  async waitForChange(timeoutMs: number): Promise<boolean> {
-    if (this.#hasChanged) return true;
-    return new Promise((resolve) => {
-      const timer = this.at.env.setTimer(timeoutMs, () => resolve(false), true);
-      this.#endWait = () => (timer.cancel(), resolve(true));
+    const { current, isWritten } = await retryUntilAvailable(at, this.#signal, (isUncertain) => {
+      const apply: RegisterChange = (stored) => change(stored, isUncertain);
+      return this.#follower?.change(apply) ?? registersAt(at).change(this.#key, apply);
     });
+    if (isWritten) report();
+    return this.#take(current);
+  }
+
+  /** Follows the register for `waitForChange`, until the returned function is called. */
+  watch(): () => void {
+    const { env } = this.at;
+    const follower = new Follower(registersAt(this.at), env, this.#key, {
+      // All schedules of a thread poll at the same moment, so that an idle thread wakes up rarely.
+      pollMs: () => POLL_MS - (env.now() % POLL_MS),
+      onState: () => {
+        this.#hasState = true;
+        this.#endWait?.();
+      },
+    });
+    this.#follower = follower;
+    follower.follow();
+    const unlisten = onAbort(this.#signal, () => this.#endWait?.());
+    return () => (follower.stop(), unlisten());
+  }
+
+  /** Waits for a hint, a poll or the timeout. Resolves to whether the register has changed since it was returned. */
+  async waitForChange(timeoutMs: number = Infinity): Promise<boolean> {
+    const hasChanged = (): boolean => this.#follower?.state.version !== this.#version;
+    if (hasChanged() || this.#signal?.aborted === true) return true;
+    this.#hasState = false;
+    await new Promise<void>((resolve) => {
+      const timer = timeoutMs === Infinity ? null : this.at.env.setTimer(timeoutMs, resolve, true);
+      this.#endWait = () => (timer?.cancel(), resolve());
+    });
+    return hasChanged();
+  }
+
+  #take(state: RegisterState): ScheduleRecord | null {
+    this.#version = state.version;
+    return parseRecord(termIn(state));
   }
 }
 

@@ -128,13 +128,15 @@ function parse(expression: string): Cron {
 
 type Field = readonly [first: number, count: number, names?: readonly string[]];
 
+export const WEEKDAYS: readonly string[] = 'sun mon tue wed thu fri sat'.split(' ');
+
 const FIELDS: readonly Field[] = [
   [0, 60],
   [0, 60],
   [0, 24],
   [1, 31],
   [1, 12, 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ')],
-  [0, 7, 'sun mon tue wed thu fri sat'.split(' ')],
+  [0, 7, WEEKDAYS],
 ];
 
 /** Rewrites a range such as `22-2` or `fri-mon` as a list. The parser handles or refuses all other ranges. */
@@ -169,9 +171,15 @@ const formats: Map<string, Intl.DateTimeFormat> = new Map();
 /** Returns how many milliseconds the zone's wall clock is ahead of UTC. */
 function offsetAt(timeZone: string, atMs: number): number {
   if (timeZone === 'UTC') return 0;
+  // Node.js 20 does not accept an offset as a time zone.
+  const text = /^[+-]([01]\d|2[0-3]):[0-5]\d$/.test(timeZone) ? timeZone : formatOf(timeZone).format(atMs);
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = /([+-])(\d+):(\d+):?(\d+)?/.exec(text) ?? [];
+  return (sign === '-' ? -1000 : 1000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
+}
+
+function formatOf(timeZone: string): Intl.DateTimeFormat {
   const id = timeZone.toLowerCase();
   const format = formats.get(id) ?? new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
   formats.set(id, format);
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+-])(\d+):(\d+):?(\d+)?/.exec(format.format(atMs)) ?? [];
-  return (sign === '-' ? -1000 : 1000) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
+  return format;
 }

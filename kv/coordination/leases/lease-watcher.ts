@@ -1,18 +1,19 @@
 /** Watches the leases of all nodes, and expires those that are no longer renewed (PROTOCOL.md, 10.3 and 10.4). */
 import type { Down, Env, Ref, Self } from '../../../runtime/index.ts';
 import { innerOf, onAbort } from '../../../runtime/internal.ts';
-import {
-  KEEP,
-  nameInKey,
-  type HintListener,
-  type RegisterChange,
-  type RegisterKey,
-  type Registers,
-  type Versioned,
-} from '../../backends/registers.ts';
+import type { HintListener, Registers } from '../../backends/registers.ts';
 import { asStoreError } from '../../errors.ts';
 import { pause } from '../../waiting.ts';
-import { isLeaseRecord, LEASE_PREFIX, leaseKey, type Incarnation, type LeaseId, type LeaseRecord } from './lease.ts';
+import {
+  leaseIdOf,
+  leaseIn,
+  leaseKey,
+  LEASES,
+  listLeases,
+  type Incarnation,
+  type LeaseId,
+  type LeaseRecord,
+} from './lease.ts';
 
 /** A `suspected` lease is still live, but its node is disconnected or has missed a renewal. */
 export type LeaseStatus = 'live' | 'suspected' | 'expired' | 'unknown';
@@ -63,7 +64,7 @@ export class LeaseWatcher {
     this.#env = innerOf(self).scheduler.env;
     this.#incarnation = incarnation;
     this.#listener = listener;
-    const unsubscribe = registers.onChange(LEASE_PREFIX, this.#onHint);
+    const unsubscribe = registers.onChange(LEASES, this.#onHint);
     onAbort(self.signal, () => {
       unsubscribe();
       for (const { wake } of this.#watched.values()) wake.abort();
@@ -100,7 +101,7 @@ export class LeaseWatcher {
   async #discover(): Promise<void> {
     let waitMs = DISCOVER_MS;
     try {
-      for await (const found of this.#registers.list(LEASE_PREFIX)) this.#observe(idOf(found.key), found);
+      for (const { id, version, record } of await listLeases(this.#registers)) this.#observe(id, version, record);
     } catch (error) {
       asStoreError(error);
       waitMs = RETRY_MS;
@@ -110,14 +111,16 @@ export class LeaseWatcher {
 
   readonly #onHint: HintListener = (hint) => {
     if (hint === null) return;
-    const { key, version, value } = hint;
-    if (value === undefined) this.#read(idOf(key)).catch(asStoreError);
-    else this.#observe(idOf(key), value === null ? null : { value, version });
+    const { key, version, bytes } = hint;
+    if (bytes === undefined) this.#read(leaseIdOf(key)).catch(asStoreError);
+    else this.#observe(leaseIdOf(key), version, leaseIn({ bytes }));
   };
 
   #read(id: LeaseId): Promise<void> {
-    const read = async (): Promise<void> =>
-      this.#observe(id, await this.#registers.read(leaseKey(id), { isUrgent: true }));
+    const read = async (): Promise<void> => {
+      const state = await this.#registers.read(leaseKey(id), { isUrgent: true });
+      this.#observe(id, state.version, leaseIn(state));
+    };
     const reading = this.#reads.get(id) ?? read().finally(() => this.#reads.delete(id));
     this.#reads.set(id, reading);
     return reading;
@@ -127,13 +130,13 @@ export class LeaseWatcher {
    * The wait starts now, when the version is known, and not when it was requested. Otherwise: the read is sent and
    * delayed, the holder renews, the read returns that renewal, and the wait ends before the holder's new deadline.
    */
-  #observe(id: LeaseId, found: Versioned | null): void {
+  #observe(id: LeaseId, version: number, record: LeaseRecord | null): void {
     if (this.#self.signal.aborted || this.#expired.has(id)) return;
-    if (found === null || !isLeaseRecord(found.value)) return this.#onExpired(id);
+    if (record === null) return this.#onExpired(id);
     const known = this.#watched.get(id);
-    if (found.version === known?.version) return;
-    const seen = { version: found.version, seenAtMs: this.#env.now(), isDisconnected: false, isSuspected: false };
-    const lease = Object.assign(known ?? { id, record: found.value, monitor: null, wake: new AbortController() }, seen);
+    if (version === known?.version) return;
+    const seen = { version, seenAtMs: this.#env.now(), isDisconnected: false, isSuspected: false };
+    const lease = Object.assign(known ?? { id, record, monitor: null, wake: new AbortController() }, seen);
     const { server } = lease.record;
     if (lease.monitor === null && this.#self.nodes().includes(server.node)) lease.monitor = this.#self.monitor(server);
     this.#watched.set(id, lease);
@@ -179,13 +182,8 @@ export class LeaseWatcher {
   }
 
   async #expire({ id, record }: Watched, version: number): Promise<void> {
-    const expire: RegisterChange = (current) => (current?.version === version ? null : KEEP);
-    const { current, isWritten } = await this.#registers.change(leaseKey(id), expire, { isUrgent: true });
-    this.#observe(id, current);
+    const { current, isWritten } = await this.#registers.swap(leaseKey(id), version, null, { isUrgent: true });
+    this.#observe(id, current.version, leaseIn(current));
     if (isWritten) this.#listener.onExpiredHere(record);
   }
-}
-
-function idOf(key: RegisterKey): LeaseId {
-  return String(nameInKey(key));
 }

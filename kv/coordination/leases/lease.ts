@@ -3,7 +3,17 @@
  * id is never used again.
  */
 import { isPid, type Env, type Pid } from '../../../runtime/index.ts';
-import { prefixOf, registerKey, type RegisterKey } from '../../backends/registers.ts';
+import {
+  listRegisters,
+  nameInKey,
+  prefixOf,
+  rangeOf,
+  registerKey,
+  selectorOf,
+  termIn,
+} from '../../backends/registers.ts';
+import type { RegisterKey, Registers, RegisterState } from '../../backends/registers.ts';
+import type { Selector } from '../../selector.ts';
 import { isCount, object } from '../../servers/shape.ts';
 
 export type LeaseId = string;
@@ -27,12 +37,36 @@ export interface Incarnation {
   hasEnded(described: unknown): boolean;
 }
 
+export const LEASES: Selector = selectorOf('$lease', 'node');
 export const LEASE_PREFIX: RegisterKey = prefixOf('$lease', 'node');
 
 const hasRecordFields = object({ server: isPid, leaseMs: isCount });
 
-export function isLeaseRecord(value: unknown): value is LeaseRecord {
-  return hasRecordFields(value);
+/** Null if the lease has expired. */
+export function leaseIn(state: Pick<RegisterState, 'bytes'>): LeaseRecord | null {
+  const value = termIn(state);
+  return hasRecordFields(value) ? (value as LeaseRecord) : null;
+}
+
+export interface ListedLease {
+  readonly id: LeaseId;
+  readonly version: number;
+  readonly record: LeaseRecord;
+}
+
+/** Rejects with a `StoreError`. */
+export async function listLeases(registers: Pick<Registers, 'page'>): Promise<ListedLease[]> {
+  const leases: ListedLease[] = [];
+  // On slow disks an ordinary read soon falls back to a Prepare, which would preempt the renewals of the lease.
+  for await (const register of listRegisters(registers, rangeOf(LEASES), { isUrgent: true })) {
+    const record = leaseIn(register);
+    if (record !== null) leases.push({ id: leaseIdOf(register.key), version: register.version, record });
+  }
+  return leases;
+}
+
+export function leaseIdOf(key: RegisterKey): LeaseId {
+  return String(nameInKey(key));
 }
 
 export function leaseKey(id: LeaseId): RegisterKey {

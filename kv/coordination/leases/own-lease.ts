@@ -2,7 +2,7 @@
  * Creates and renews the lease of this node for as long as the node holds or awaits a lock (PROTOCOL.md, 10.1, 10.2).
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { KEEP, type ChangeResult, type RegisterChange, type Registers } from '../../backends/registers.ts';
+import { bytesOf, KEEP, type RegisterChange, type Registers, type Swapped } from '../../backends/registers.ts';
 import { asStoreError, StoreError } from '../../errors.ts';
 import { randomId } from '../../random-id.ts';
 import { pause } from '../../waiting.ts';
@@ -91,7 +91,7 @@ export class OwnLease {
    */
   async #create(): Promise<Term | null> {
     const id = randomId(this.#env, 8);
-    const record = this.#record();
+    const record = bytesOf(this.#record());
     const deadline = new Deadline(this.#env, this.times.validMs);
     const result = await this.#write(id, () => record, deadline);
     if (this.#closed.signal.aborted) return null;
@@ -113,7 +113,7 @@ export class OwnLease {
       else if (this.#env.now() - this.#neededAtMs > leaseMs) return this.release();
       // The deadline counts from the send. Another node may read the renewal and start to wait long before the reply.
       const deadline = new Deadline(this.#env, validMs);
-      const result = await this.#write(term.id, (current) => current?.value ?? KEEP, term.deadline);
+      const result = await this.#write(term.id, (current) => current.bytes ?? KEEP, term.deadline);
       if (!this.#check(term)) return;
       waitMs = result instanceof StoreError ? Math.min(RETRY_MS, renewMs) : 0;
       if (result instanceof StoreError) continue;
@@ -122,7 +122,7 @@ export class OwnLease {
     }
   }
 
-  #write(id: LeaseId, change: RegisterChange, until: Deadline): Promise<ChangeResult | StoreError> {
+  #write(id: LeaseId, change: RegisterChange, until: Deadline): Promise<Swapped | StoreError> {
     const options = { isUrgent: true, timeoutMs: until.remainingMs() };
     return this.#registers.change(leaseKey(id), change, options).catch(asStoreError);
   }

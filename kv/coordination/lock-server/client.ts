@@ -68,6 +68,8 @@ export function clientAt(at: Scheduler): ServiceClient {
 
 export class ServiceClient {
   readonly lease: ThreadLease;
+  /** Aborts when the node has no lock server any more. */
+  readonly closed: AbortSignal | undefined;
   readonly #at: Scheduler;
   readonly #pid: Pid;
   readonly #channels = new Map<number, Opened>();
@@ -80,7 +82,8 @@ export class ServiceClient {
     this.#server = at.whereis(LOCK_SERVER);
     this.#pid = at.spawn((self) => this.#run(self));
     // The node may stop before the process has started.
-    onAbort(at.find(this.#pid)?.signal, () => {
+    this.closed = at.find(this.#pid)?.signal;
+    onAbort(this.closed, () => {
       clients.delete(at);
       this.#disconnect('closed');
     });
@@ -156,18 +159,17 @@ export function callService<C extends ServiceCall>(
 ): Promise<ServiceReplies[C['kind']]> {
   if (at.whereis(LOCK_SERVER) === undefined)
     return refuseNextTurn(at.env, isServiceExpected(at) ? noQuorum(LOCK_BUCKET) : noServiceError(at));
-  const outcome = call.kind === 'swap' ? 'unknown' : 'not-applied';
   return new Promise((resolve, reject) => {
     const channel = clientAt(at).open(call, (event) => {
       channel.forget();
       if (timer !== null) at.timers.drop(timer);
       if (event.kind === 'reply') resolve(event.value as ServiceReplies[C['kind']]);
       else if (event.kind === 'failed') reject(fromSentError(event.error));
-      else reject(coordinationError('lock_service_ended', outcome, {}));
+      else reject(coordinationError('lock_service_ended', 'not-applied', {}));
     });
     const onTimeout = (): void => {
       channel.forget();
-      reject(coordinationError('lock_service_timeout', outcome, { timeoutMs }));
+      reject(coordinationError('lock_service_timeout', 'not-applied', { timeoutMs }));
     };
     const timer = timeoutMs === Infinity ? null : at.timers.add(timeoutMs + CALL_GRACE_MS, onTimeout);
   });

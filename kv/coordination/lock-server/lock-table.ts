@@ -1,18 +1,12 @@
 /**
- * The lock requests of one node, and its view of the queues that they are in. Each queue has at most one operation in
- * flight. That operation carries all requests that have come or gone since the previous one, and is repeated until its
+ * The lock requests of one node, and its view of the queues that they are in. Each queue has at most one change in
+ * flight. That change carries all requests that have come or gone since the previous one, and is repeated until its
  * outcome is known.
  */
-import type { Env, Pid, TimerHandle } from '../../../runtime/index.ts';
+import type { Env, Pid } from '../../../runtime/index.ts';
 import { describeValue, equalTerms, Fifo, FifoSet, onAbort } from '../../../runtime/internal.ts';
-import {
-  nameInKey,
-  type HintListener,
-  type RegisterChange,
-  type RegisterKey,
-  type Registers,
-  type Versioned,
-} from '../../backends/registers.ts';
+import { Follower } from '../../backends/follower.ts';
+import { nameInKey, type RegisterKey, type Registers, type RegisterState } from '../../backends/registers.ts';
 import { asStoreError, noQuorum, unknownOutcome, type StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
 import { pause } from '../../waiting.ts';
@@ -20,69 +14,33 @@ import { coordinationError } from '../error-messages.ts';
 import type { LeaseWatcher } from '../leases/lease-watcher.ts';
 import type { LeaseId } from '../leases/lease.ts';
 import type { OwnLease } from '../leases/own-lease.ts';
-import { LOCK_BUCKET, toSentError, type HolderEvent, type LockEvent, type LockRequest } from './messages.ts';
-import { isAbandoned, lockPrefix, queueChange, readQueue, type QueueEntry, type QueueUpdate } from './queue.ts';
+import { LOCK_BUCKET, toSentError, type LockEvent, type LockRequest } from './messages.ts';
+import {
+  admitOverflow,
+  batchOf,
+  entryOf,
+  isPending,
+  LocalQueue,
+  needsWrite,
+  QUEUED_MAX,
+  type TrackedRequest,
+  type Watcher,
+} from './local-queue.ts';
+import { isAbandoned, queueChange, readQueue, stayIn, type QueueEntry, type QueueUpdate } from './queue.ts';
+import { Demand, isLendable, recall, Stay } from './stay.ts';
 
-/** `new` may or may not be in the register yet, and `leaving` may still be in it. */
-type RequestState = 'new' | 'waiting' | 'held' | 'leaving' | 'gone';
-
-export interface TrackedRequest {
-  readonly id: number;
-  readonly spec: LockRequest;
-  readonly pid: Pid;
-  readonly sinceMs: number;
-  readonly notify: (event: LockEvent) => void;
-  state: RequestState;
-  /** A change that includes the request has been sent. */
-  isSent: boolean;
-  data: unknown;
-  /** The data that replaces `data` with the next change. */
-  next: { readonly data: unknown } | null;
-}
-
-interface Watcher {
-  readonly notify: (event: HolderEvent) => void;
-  /** Undefined until the first event. */
-  holder: QueueEntry | null | undefined;
-  /** The first event must come from an operation that started after the watcher was added. */
-  isReady: boolean;
-}
-
-class LocalQueue {
-  readonly key: RegisterKey;
-  readonly requests: Set<TrackedRequest> = new Set();
-  /** Requests that wait on this node because it has `QUEUED_MAX` waiters in the register. */
-  overflow: FifoSet<TrackedRequest> | null = null;
-  watchers: Set<Watcher> | null = null;
-  entries: readonly QueueEntry[] = [];
-  /** The version of `entries`; 0 if the register did not exist. */
-  version = 0;
-  /** The register must be read while this is above `version`. */
-  hintedVersion = 0;
-  /** Counts hints, to tell whether one arrived during an operation. */
-  hints = 0;
-  /** A change ended as `unknown`. It can still take effect until a later change has written. */
-  isUncertain = false;
-  isScheduled = false;
-  /** How long the last change took. */
-  changeMs = 0;
-  backoffMs: number = POLL_MS_MIN;
-  pollTimer: TimerHandle | null = null;
-
-  constructor(key: RegisterKey) {
-    this.key = key;
-  }
-}
-
-/** Every change rewrites the whole queue, so one node puts at most this many waiters into it. */
-export const QUEUED_MAX = 200;
 const OPERATIONS_MAX = 128;
 const RETRY_MS = 50;
 /** Hints may be lost, so queues are also polled. Waiters back off from `POLL_MS_MIN` after each change. */
 const POLL_MS_MIN = 50;
 const POLL_MS = 2000;
+const POLL_STAY_MS = 250;
 /** With more queues than this, the interval grows, so that the rate of reads does not. */
 const POLLED_MAX = 64;
+/** A holder must hear of a steal. Most holds end sooner than this, and so never cost a subscription. */
+const FOLLOW_HOLD_MS = 50;
+/** A lock that was followed is usually requested again soon, so its queue stays for this long. */
+const LINGER_MS = 1000;
 const SETTLE_POLL_MS = 2;
 
 export class LockTable {
@@ -91,11 +49,12 @@ export class LockTable {
   readonly #lease: OwnLease;
   readonly #leases: LeaseWatcher;
   readonly #signal: AbortSignal;
+  readonly #demand: Demand;
   readonly #queues = new KeyMap<LocalQueue>();
   readonly #scheduled = new Fifo<LocalQueue>();
   readonly #withWaiters = new Set<LocalQueue>();
-  #idleTimer: TimerHandle | null = null;
-  #unsubscribe: (() => void) | null = null;
+  /** The functions that have lost a lock and may still be running. */
+  readonly #lostFunctions = new KeyMap<Set<TrackedRequest>>();
   #requestCount = 0;
   #lastId = 0;
   #operations = 0;
@@ -109,9 +68,9 @@ export class LockTable {
     this.#lease = lease;
     this.#leases = leases;
     this.#signal = signal;
+    this.#demand = new Demand(env);
     onAbort(signal, () => {
-      this.#unsubscribe?.();
-      for (const { pollTimer } of this.#queues.values()) pollTimer?.cancel();
+      for (const queue of this.#queues.values()) this.#drop(queue);
     });
   }
 
@@ -129,25 +88,36 @@ export class LockTable {
       spec,
       pid,
       sinceMs: this.#env.systemTime(),
+      requestedMs: this.#env.now(),
+      grantedMs: 0,
+      token: null,
+      isBorrowed: false,
       notify,
       state: 'new',
       isSent: false,
       data: spec.data,
       next: null,
     };
-    const queue = this.#queueOf(spec.key);
+    const queue = this.#use(spec.key);
     const isCrowded = queue.requests.size >= QUEUED_MAX || (queue.overflow?.size ?? 0) > 0;
     (isCrowded && spec.mode === 'wait' ? (queue.overflow ??= new FifoSet()) : queue.requests).add(request);
     this.#requestCount += 1;
     this.#lease.request();
-    this.#schedule(queue);
+    if (!isLendable(spec)) queue.stay?.end();
+    if (queue.stay?.isEnded !== false || isCrowded) this.#schedule(queue);
+    else {
+      request.state = 'withheld';
+      this.#lend(queue);
+    }
     return request;
   }
 
   /** Releases a hold, or withdraws a request that is waiting. */
   release(request: TrackedRequest): void {
     if (request.state === 'gone') return;
+    if (request.state === 'lost') return this.#forgetLost(request);
     const queue = this.#queueOf(request.spec.key);
+    if (request.state === 'held' && this.#returnToStay(queue, request)) return;
     if (request.isSent) request.state = 'leaving';
     else this.#finish(queue, request, { kind: 'released' });
     this.#schedule(queue);
@@ -167,10 +137,13 @@ export class LockTable {
 
   /** Reports the first holder of a lock and every change of it, until the returned function is called. */
   watchHolder(key: RegisterKey, notify: Watcher['notify']): () => void {
-    const queue = this.#queueOf(key);
+    const queue = this.#use(key);
     const watcher: Watcher = { notify, holder: undefined, isReady: false };
     (queue.watchers ??= new Set()).add(watcher);
-    this.#markStale(queue);
+    this.#follow(queue, () => {
+      watcher.isReady = true;
+      this.#schedule(queue);
+    });
     return () => {
       queue.watchers?.delete(watcher);
       this.#schedule(queue);
@@ -204,7 +177,7 @@ export class LockTable {
     const lost = [...this.requests()].filter(({ state }) => state === 'held');
     for (const queue of this.#queues.values()) {
       for (const request of queue.requests) {
-        if (request.state === 'held') this.#finish(queue, request, null);
+        if (request.state === 'held') this.#lose(queue, request, null);
         else if (request.state === 'leaving') this.#finish(queue, request, { kind: 'released' });
         else Object.assign(request, { state: 'new', isSent: false });
       }
@@ -223,62 +196,103 @@ export class LockTable {
       if (queue.entries.some(({ lease }) => lease === id)) this.#schedule(queue);
   }
 
-  #queueOf(key: RegisterKey): LocalQueue {
-    const known = this.#queues.get(key);
-    if (known !== undefined) return known;
-    const queue = new LocalQueue(key);
-    this.#queues.set(key, queue);
-    this.#unsubscribe ??= this.#registers.onChange(lockPrefix(), this.#onHint);
+  /** Starts or continues a stay when a hold ends. Returns whether the release is complete without a write. */
+  #returnToStay(queue: LocalQueue, request: TrackedRequest): boolean {
+    if (!isLendable(request.spec)) return false;
+    const isWanted = this.#demand.onRelease(queue.key, request.requestedMs, request.grantedMs);
+    const [{ stay }, lease] = [queue, this.#lease.current()];
+    if (request.isBorrowed) {
+      stay?.takeBack();
+      if (stay?.isEnded !== false) return false;
+      this.#finish(queue, request, { kind: 'released' });
+      this.#lend(queue);
+      return true;
+    }
+    if (isWanted && lease !== null && stay === null && [...queue.requests].every(({ spec }) => isLendable(spec)))
+      queue.stay = new Stay(this.#env, entryOf(request, lease), request.token as number, () => this.#schedule(queue));
+    return false;
+  }
+
+  /** Grants a lock that stays to the oldest request, if it is free. */
+  #lend(queue: LocalQueue): void {
+    const { stay } = queue;
+    if (stay === null || stay.isEnded || stay.isLent) return;
+    for (const request of queue.requests) {
+      if (request.state !== 'withheld') continue;
+      if (!isLendable(request.spec) || this.#lease.current() !== stay.entry.lease) return stay.end();
+      const token = stay.lend();
+      if (token === null) return this.#schedule(queue);
+      Object.assign(request, { id: stay.entry.id, isBorrowed: true, isSent: true, sinceMs: this.#env.systemTime() });
+      return this.#grant(request, token);
+    }
+    if ((queue.overflow?.size ?? 0) > 0) this.#schedule(queue);
+  }
+
+  #grant(request: TrackedRequest, token: number): void {
+    request.state = 'held';
+    request.token = token;
+    request.grantedMs = this.#env.now();
+    request.notify({ kind: 'granted', token });
+  }
+
+  /** Returns the queue for a new request or watcher, which keeps it from being dropped. */
+  #use(key: RegisterKey): LocalQueue {
+    const queue = this.#queueOf(key);
+    if (!queue.follower.isFollowing) return queue;
+    queue.idleTimer?.cancel();
+    queue.idleTimer = null;
     return queue;
   }
 
-  readonly #onHint: HintListener = (hint) => {
-    if (hint === null) return this.#queues.forEach((queue) => this.#markStale(queue));
-    const queue = this.#queues.get(hint.key);
-    if (queue === undefined || hint.version <= queue.version) return;
-    queue.hints += 1;
-    // A missing register has no version, so a hint that follows it may be older than the deletion.
-    const value = queue.version === 0 ? undefined : hint.value;
-    if (value === undefined) queue.hintedVersion = Math.max(queue.hintedVersion, hint.version);
-    else this.#setView(queue, { value, version: hint.version });
-    this.#schedule(queue);
-  };
+  #queueOf(key: RegisterKey): LocalQueue {
+    const known = this.#queues.get(key);
+    if (known !== undefined) return known;
+    const pollMs = (quietPolls: number): number => this.#pollMs(queue, quietPolls);
+    const onState = (state: RegisterState): void => this.#onState(queue, state);
+    const queue = new LocalQueue(key, new Follower(this.#registers, this.#env, key, { pollMs, onState }));
+    this.#queues.set(key, queue);
+    return queue;
+  }
 
-  /** Called when the queue needs no operation. It drops the queue or schedules its next poll. */
+  #pollMs(queue: LocalQueue, quietPolls: number): number {
+    if (queue.stay !== null) return POLL_STAY_MS;
+    const hasWaiters = this.#withWaiters.has(queue);
+    const slowestMs = POLL_MS * Math.max(1, (hasWaiters ? this.#withWaiters : this.#queues).size / POLLED_MAX);
+    return hasWaiters ? Math.min(POLL_MS_MIN * 2 ** quietPolls, slowestMs) : slowestMs;
+  }
+
+  #onState(queue: LocalQueue, state: RegisterState): void {
+    queue.entries = readQueue(state);
+    this.#applyView(queue);
+    this.#schedule(queue);
+  }
+
+  /** Called when the queue needs no change. It follows the register for as long as another node's change matters. */
   #onIdle(queue: LocalQueue): void {
-    const hasWaiters = [...queue.requests].some(({ state }) => state === 'waiting');
+    const { follower, requests, watchers } = queue;
+    const hasWaiters = [...requests].some(({ state }) => state === 'waiting');
+    const isUnused = requests.size + (watchers?.size ?? 0) === 0 && queue.stay === null;
     queue.isScheduled = false;
     if (hasWaiters) this.#withWaiters.add(queue);
     else this.#withWaiters.delete(queue);
-    queue.pollTimer?.cancel();
-    if (queue.requests.size + (queue.watchers?.size ?? 0) === 0) return this.#drop(queue);
-    const slowestMs = POLL_MS * Math.max(1, (hasWaiters ? this.#withWaiters : this.#queues).size / POLLED_MAX);
-    const poll = (): void => {
-      queue.backoffMs *= 2;
-      this.#markStale(queue);
-    };
-    queue.pollTimer = this.#env.setTimer(hasWaiters ? Math.min(queue.backoffMs, slowestMs) : slowestMs, poll, true);
+    if (hasWaiters || queue.stay !== null) this.#follow(queue);
+    if (isUnused && !follower.isFollowing) this.#drop(queue);
+    else if (isUnused) queue.idleTimer ??= this.#env.setTimer(LINGER_MS, () => this.#drop(queue), true);
+    else if (!follower.isFollowing)
+      queue.idleTimer ??= this.#env.setTimer(FOLLOW_HOLD_MS, () => this.#follow(queue), true);
   }
 
-  /**
-   * Removes a queue. The subscription to changes outlasts the last queue for a while, because another lock is usually
-   * requested soon.
-   */
+  #follow(queue: LocalQueue, onFresh?: () => void): void {
+    queue.idleTimer?.cancel();
+    queue.idleTimer = null;
+    queue.follower.follow(onFresh);
+  }
+
   #drop(queue: LocalQueue): void {
     this.#queues.delete(queue.key);
-    const unsubscribeIfIdle = (): void => {
-      this.#idleTimer = null;
-      if (this.#queues.size > 0) return;
-      this.#unsubscribe?.();
-      this.#unsubscribe = null;
-    };
-    if (this.#queues.size === 0 && this.#idleTimer === null)
-      this.#idleTimer = this.#env.setTimer(POLL_MS, unsubscribeIfIdle, true);
-  }
-
-  #markStale(queue: LocalQueue): void {
-    queue.hintedVersion = Infinity;
-    this.#schedule(queue);
+    queue.stay?.end();
+    queue.idleTimer?.cancel();
+    queue.follower.stop();
   }
 
   /** Operations start at the end of the turn, so that a release and the next request share one change. */
@@ -299,6 +313,8 @@ export class LockTable {
     while (this.#operations < OPERATIONS_MAX && !this.#signal.aborted) {
       const queue = this.#scheduled.shift();
       if (queue === undefined) break;
+      // A queue may be dropped while it is scheduled.
+      if (this.#queues.get(queue.key) !== queue) continue;
       const operation = this.#nextOperation(queue);
       if (operation === null) {
         this.#onIdle(queue);
@@ -317,85 +333,79 @@ export class LockTable {
   /** Starts the operation that the queue needs most, or returns null if it needs none. */
   #nextOperation(queue: LocalQueue): Promise<unknown> | null {
     const lease = this.#lease.current();
+    if (queue.stay?.entry.lease !== lease) queue.stay?.end();
     admitOverflow(queue);
+    this.#withhold(queue);
+    this.#lend(queue);
+    if (queue.stay?.isEnded === true) {
+      [queue.stay, queue.hasWithdrawals] = [null, true];
+      this.#withhold(queue);
+    }
     this.#notifyWatchers(queue);
-    const requests = [...queue.requests];
+    const requests = [...queue.requests].filter(({ state }) => state !== 'withheld');
     const isWaiting = requests.some(({ state }) => state === 'waiting');
     const isWatched = isWaiting || (queue.watchers?.size ?? 0) > 0;
     // This comes first, or a steady stream of requests would keep a holder with an expired lease in the queue.
     if (isWatched && this.#hasUnknownLeases(queue))
       return this.#leases.resolve(queue.entries.map((entry) => entry.lease));
     const hasAbandoned = isWaiting && this.#hasAbandoned(queue.entries, lease);
-    if (lease !== null && (hasAbandoned || requests.some(needsWrite)))
+    const isOutdated = hasAbandoned || queue.hasWithdrawals || queue.stay?.needsWrite === true;
+    if (lease !== null && (isOutdated || requests.some(needsWrite)))
       return this.#write(queue, batchOf(requests), lease);
-    const isOfInterest = isWatched || requests.some(({ state }) => state === 'held');
-    return isOfInterest && queue.hintedVersion > queue.version ? this.#refresh(queue, null) : null;
+    return null;
   }
 
   async #write(queue: LocalQueue, batch: readonly TrackedRequest[], lease: LeaseId): Promise<void> {
     const leaving = batch.filter(({ state }) => state === 'leaving');
     const added = batch.filter(({ state }) => state === 'new');
     const updated = batch.filter(({ next }) => next !== null);
-    const change = queueChange(this.#updateOf(queue, batch, lease), queue.isUncertain);
+    const { stay } = queue;
+    const needsTokens = stay?.needsWrite === true;
+    if (needsTokens) this.#registers.skipVersions?.(this.#demand.reserveTokens());
+    const change = queueChange(this.#updateOf(queue, batch, lease), queue.isUncertain || needsTokens);
     for (const request of added) request.isSent = true;
     const startedMs = this.#env.now();
-    const entries = await this.#refresh(queue, change);
+    const entries = readQueue((await queue.follower.change(change)).current);
     queue.changeMs = this.#env.now() - startedMs;
-    queue.isUncertain = false;
+    queue.isUncertain = queue.hasWithdrawals = false;
     if (this.#lease.current() !== lease) return;
     const queued = new Set(entries.filter((entry) => entry.lease === lease).map(({ id }) => id));
+    if (leaving.length > 0) this.#demand.onReleaseWritten(queue.key);
     for (const request of leaving) this.#finish(queue, request, { kind: 'released' });
     for (const request of added) if (request.state === 'new' && queued.has(request.id)) request.state = 'waiting';
     this.#applyView(queue);
+    if (needsTokens) stay.onWritten(startedMs);
     for (const request of updated) this.#finishUpdate(request, null);
-    const refused = added.filter(({ id, spec }) => spec.mode === 'ifAvailable' && !queued.has(id));
+    const refused = added.filter(({ id, spec }) => spec.mode !== 'wait' && !queued.has(id));
     if (refused.length === 0) return;
     // The lock may be held under a lease that has expired long ago. The next change then removes that holder.
     await this.#leases.resolve(entries.map((entry) => entry.lease));
     if (this.#hasAbandoned(entries, lease)) return;
-    for (const request of refused) if (request.state === 'new') this.#finish(queue, request, { kind: 'unavailable' });
+    const kept = stayIn(entries, queue.recalledToken);
+    if (kept !== null) {
+      const isSteal = refused.some(({ spec }) => spec.mode === 'steal');
+      await recall({ registers: this.#registers, env: this.#env, leases: this.#leases }, queue.key, kept, isSteal);
+      queue.recalledToken = kept.token;
+    } else
+      for (const request of refused) if (request.state === 'new') this.#finish(queue, request, { kind: 'unavailable' });
   }
 
-  #updateOf({ changeMs }: LocalQueue, batch: readonly TrackedRequest[], lease: LeaseId): QueueUpdate {
+  #updateOf(
+    { changeMs, stay, recalledToken }: LocalQueue,
+    batch: readonly TrackedRequest[],
+    lease: LeaseId,
+  ): QueueUpdate {
     const staying = batch.filter(({ state }) => state !== 'leaving');
     const requests = new Map(
       staying.map((one) => [one.id, { entry: entryOf(one, lease), mode: one.state === 'new' ? one.spec.mode : null }]),
     );
+    if (stay !== null) requests.set(stay.entry.id, { entry: stay.entry, mode: null });
     const systemMs = this.#env.systemTime();
     // A grant needs about three changes to arrive. A waiter keeps its place for most of its time in any case.
     const isLate = ({ sinceMs, spec: { timeoutMs } }: TrackedRequest): boolean =>
       sinceMs + timeoutMs - systemMs < Math.min(3 * changeMs, timeoutMs / 4);
     const late = new Set(staying.filter(isLate).map(({ id }) => id));
-    return { lease, requests, late, statusOf: (id) => this.#leases.status(id), systemMs };
-  }
-
-  /** Reads or changes the register. The result is the new view, unless a hint has brought a newer one meanwhile. */
-  async #refresh(queue: LocalQueue, change: RegisterChange | null): Promise<readonly QueueEntry[]> {
-    const { key, hints, hintedVersion, version } = queue;
-    const watchers = [...(queue.watchers ?? [])];
-    queue.hintedVersion = 0;
-    let found;
-    try {
-      found = change === null ? await this.#registers.read(key) : (await this.#registers.change(key, change)).current;
-    } catch (error) {
-      queue.hintedVersion = Math.max(queue.hintedVersion, hintedVersion);
-      throw error;
-    }
-    const hadHints = queue.hints !== hints;
-    if (hadHints && found === null) queue.hintedVersion = Infinity;
-    // A missing register has no version, so it may be older than the view that a hint has brought meanwhile.
-    if (found === null && queue.version !== version) return [];
-    for (const watcher of watchers) watcher.isReady = true;
-    if (hadHints && found !== null && found.version < queue.version) return readQueue(found);
-    this.#setView(queue, found);
-    return queue.entries;
-  }
-
-  #setView(queue: LocalQueue, found: Versioned | null): void {
-    if (found?.version !== queue.version) queue.backoffMs = POLL_MS_MIN;
-    queue.entries = readQueue(found);
-    queue.version = found?.version ?? 0;
-    this.#applyView(queue);
+    return { lease, requests, late, recalledToken, statusOf: (id) => this.#leases.status(id), systemMs };
   }
 
   /**
@@ -405,21 +415,65 @@ export class LockTable {
   #applyView(queue: LocalQueue): void {
     const lease = this.#lease.current();
     if (lease === null) return;
+    if (queue.stay?.observe(queue.entries, queue.follower.state.version) === true) this.#demand.onRecall(queue.key);
     const tokens = new Map(queue.entries.filter((entry) => entry.lease === lease).map(({ id, token }) => [id, token]));
+    for (const request of queue.requests)
+      if (request.state === 'held' && (tokens.get(request.id) ?? null) === null)
+        this.#lose(queue, request, { kind: 'lost', reason: 'lock_stolen' });
     for (const request of queue.requests) {
       const token = tokens.get(request.id);
-      if (request.state === 'held' && token === undefined)
-        this.#finish(queue, request, { kind: 'lost', reason: 'lock_stolen' });
       if (request.state !== 'waiting' || token === null) continue;
+      if (token !== undefined && this.#wouldOverlap(queue, request)) continue;
       // A request that was granted and stolen before this node learned of the grant is queued again.
-      request.state = token === undefined ? 'new' : 'held';
-      if (token !== undefined) request.notify({ kind: 'granted', token });
+      if (token === undefined) request.state = 'new';
+      else this.#grant(request, token);
     }
+  }
+
+  /** Takes requests out of the register while they wait for a stay or a lost function, and queues them afterwards. */
+  #withhold(queue: LocalQueue): void {
+    for (const request of queue.requests) {
+      if (!isPending(request)) continue;
+      if (queue.stay?.isEnded !== false && !this.#wouldOverlap(queue, request)) {
+        if (request.state === 'withheld') request.state = 'new';
+      } else if (request.spec.mode === 'ifAvailable') {
+        request.notify({ kind: 'unavailable' });
+        this.release(request);
+      } else if (request.state !== 'withheld') {
+        request.state = 'withheld';
+        queue.hasWithdrawals ||= request.isSent;
+      }
+    }
+  }
+
+  /** Whether a request must not be granted, because functions that have lost the lock still run on this node. */
+  #wouldOverlap(queue: LocalQueue, { spec }: TrackedRequest): boolean {
+    const lost = this.#lostFunctions.get(queue.key);
+    if (lost === undefined || spec.mode === 'steal') return false;
+    const running = [...lost, ...[...queue.requests].filter(({ state }) => state === 'held')];
+    return running.length >= spec.permits || running.some((other) => running.length >= other.spec.permits);
+  }
+
+  #lose(queue: LocalQueue, request: TrackedRequest, event: LockEvent | null): void {
+    this.#finish(queue, request, event);
+    request.state = 'lost';
+    if (request.spec.owner !== null) return;
+    this.#lostFunctions.set(queue.key, (this.#lostFunctions.get(queue.key) ?? new Set<TrackedRequest>()).add(request));
+  }
+
+  #forgetLost(request: TrackedRequest): void {
+    const { key } = request.spec;
+    const [lost, queue] = [this.#lostFunctions.get(key), this.#queues.get(key)];
+    request.state = 'gone';
+    if (lost?.delete(request) !== true) return;
+    if (lost.size === 0) this.#lostFunctions.delete(key);
+    queue?.follower.refresh();
   }
 
   #notifyWatchers(queue: LocalQueue): void {
     if (queue.watchers === null || this.#hasUnknownLeases(queue)) return;
-    const { entries, version } = queue;
+    const { entries } = queue;
+    const { version } = queue.follower.state;
     const holder =
       entries.find(({ lease, token }) => token !== null && this.#leases.status(lease) !== 'expired') ?? null;
     for (const watcher of queue.watchers) {
@@ -477,34 +531,5 @@ export class LockTable {
     request.state = 'gone';
     this.#requestCount -= 1;
     if (event !== null) request.notify(event);
-  }
-}
-
-function needsWrite({ state, next }: TrackedRequest): boolean {
-  return state === 'new' || state === 'leaving' || (state === 'held' && next !== null);
-}
-
-/**
- * Selects the requests for the next change of a queue. A steal that follows another new request waits for a later
- * change. In the same change it would remove that request before its grant is reported, so of two steals the first
- * would steal again and win.
- */
-function batchOf(requests: readonly TrackedRequest[]): readonly TrackedRequest[] {
-  const added = requests.filter(({ state }) => state === 'new');
-  const steal = added.find(({ spec }, i) => i > 0 && spec.mode === 'steal');
-  return steal === undefined ? requests : requests.filter(({ id, state }) => state !== 'new' || id < steal.id);
-}
-
-function entryOf({ id, pid, spec, sinceMs, data, next }: TrackedRequest, lease: LeaseId): QueueEntry {
-  const { permits, isFenced } = spec;
-  return { lease, id, pid, permits, isFenced, sinceMs, token: null, data: next === null ? data : next.data };
-}
-
-function admitOverflow({ requests, overflow }: LocalQueue): void {
-  if (overflow === null) return;
-  let waiters = [...requests].filter(({ state }) => state === 'new' || state === 'waiting').length;
-  for (let next; waiters < QUEUED_MAX && (next = overflow.first) !== undefined; waiters++) {
-    overflow.delete(next);
-    requests.add(next);
   }
 }

@@ -1,19 +1,9 @@
 /** The messages between the threads of a node and its lock server. Nodes talk to each other only through registers. */
 import { isPid, type Atom, type Pid } from '../../../runtime/index.ts';
 import { nameAtom } from '../../../runtime/internal.ts';
-import type { BackendOptions, ChangeHint, RegisterKey, Versioned } from '../../backends/registers.ts';
+import type { RegisterKey } from '../../backends/registers.ts';
 import { StoreError } from '../../errors.ts';
-import {
-  isCount,
-  isBoolean,
-  isString,
-  isDuration,
-  object,
-  optional,
-  orNull,
-  union,
-  type Shape,
-} from '../../servers/shape.ts';
+import { isCount, isBoolean, isString, listOf, orNull, union, type Shape } from '../../servers/shape.ts';
 import type { AcquireMode, LockKind, QueueEntry } from './queue.ts';
 
 /** The bucket of leases, locks, singletons and schedules. */
@@ -39,8 +29,7 @@ export interface LockRequest {
 export type OpenChannel =
   | ServiceCall
   | ({ readonly kind: 'acquire' } & LockRequest)
-  | { readonly kind: 'watchHolder'; readonly key: RegisterKey }
-  | { readonly kind: 'subscribe'; readonly prefix: RegisterKey };
+  | { readonly kind: 'watchHolder'; readonly key: RegisterKey };
 
 export type ChannelCommand =
   OpenChannel | { readonly kind: 'setData'; readonly data: unknown } | { readonly kind: 'close' };
@@ -67,8 +56,7 @@ export interface HolderEvent {
   readonly version: number;
 }
 
-export type ChannelEvent =
-  LockEvent | HolderEvent | ServiceReply | { readonly kind: 'hint'; readonly hint: ChangeHint | null };
+export type ChannelEvent = LockEvent | HolderEvent | ServiceReply;
 
 /** Events that concern all holds of a thread, so that their cost does not depend on the number of holds. */
 export type LeaseEvent =
@@ -76,21 +64,16 @@ export type LeaseEvent =
   | { readonly kind: 'leaseLost' };
 
 export type ServiceCall =
-  | { readonly kind: 'read'; readonly key: RegisterKey; readonly options: BackendOptions }
-  /** Writes only if the register has the `expected` version, which is 0 if it must not exist. */
-  | {
-      readonly kind: 'swap';
-      readonly key: RegisterKey;
-      readonly options: BackendOptions;
-      readonly expected: number;
-      readonly value: unknown;
-    }
-  | { readonly kind: 'list'; readonly prefix: RegisterKey; readonly limit?: number }
   | { readonly kind: 'queue'; readonly key: RegisterKey }
-  | { readonly kind: 'queues'; readonly prefix: RegisterKey }
+  | { readonly kind: 'queues'; readonly lockKind: LockKind; readonly prefix: string | null }
+  /** Those of the leases that have not expired. */
+  | { readonly kind: 'liveLeases'; readonly leases: readonly string[] }
   /** The id of the node's lease, or null. */
   | { readonly kind: 'lease' }
-  | { readonly kind: 'drain' };
+  /** The bounded part of a graceful shutdown. The reply describes the locks that are still in use. */
+  | { readonly kind: 'drain' }
+  /** Follows `drain`. It waits until no lock is in use, and ends the lease. */
+  | { readonly kind: 'finish' };
 
 /** An entry whose lease has not expired. */
 export interface LiveEntry extends QueueEntry {
@@ -102,19 +85,13 @@ export interface LiveQueue {
   readonly entries: readonly LiveEntry[];
 }
 
-/** The value that was written is not sent back. `version` is 0 after a deletion. */
-export type SwapResult =
-  | { readonly isWritten: true; readonly version: number }
-  | { readonly isWritten: false; readonly current: Versioned | null };
-
 export interface ServiceReplies {
-  read: Versioned | null;
-  swap: SwapResult;
-  list: (Versioned & { readonly key: RegisterKey })[];
   queue: LiveQueue;
   queues: LiveQueue[];
+  liveLeases: string[];
   lease: string | null;
-  drain: null;
+  drain: string[];
+  finish: null;
 }
 
 export type ServiceReply =
@@ -132,7 +109,6 @@ export function fromSentError({ code, outcome, message, details }: SentError): S
 }
 
 const CHANNEL = { client: isPid, id: isCount };
-const isOptions = object({ timeoutMs: optional(isDuration) });
 
 export const isServiceCast: Shape = union({
   acquire: {
@@ -145,14 +121,12 @@ export const isServiceCast: Shape = union({
     isFenced: isBoolean,
   },
   watchHolder: { ...CHANNEL, key: isString },
-  subscribe: { ...CHANNEL, prefix: isString },
   setData: CHANNEL,
   close: CHANNEL,
-  read: { ...CHANNEL, key: isString, options: isOptions },
-  swap: { ...CHANNEL, key: isString, options: isOptions, expected: isCount },
-  list: { ...CHANNEL, prefix: isString },
   queue: { ...CHANNEL, key: isString },
-  queues: { ...CHANNEL, prefix: isString },
+  queues: { ...CHANNEL, lockKind: isString, prefix: orNull(isString) },
+  liveLeases: { ...CHANNEL, leases: listOf(isString) },
   lease: CHANNEL,
   drain: CHANNEL,
+  finish: CHANNEL,
 });

@@ -2,13 +2,17 @@
 import { isPid, type Pid } from '../../../runtime/index.ts';
 import { equalTerms } from '../../../runtime/internal.ts';
 import {
+  bytesOf,
   KEEP,
   prefixOf,
   registerKey,
+  selectorOf,
+  termIn,
   type RegisterChange,
   type RegisterKey,
-  type Versioned,
+  type RegisterState,
 } from '../../backends/registers.ts';
+import type { Selector } from '../../selector.ts';
 import type { LeaseStatus } from '../leases/lease-watcher.ts';
 import type { LeaseId } from '../leases/lease.ts';
 
@@ -33,20 +37,27 @@ export interface QueueEntry {
   readonly sinceMs: number;
   /** The version at which the request was granted; null while it waits. */
   readonly token: number | null;
-  /** A leader's value or a singleton's class. */
+  /** A leader's value, a singleton's class, or the tokens that an operator revokes. */
   readonly data: unknown;
+  /** Not null while the lock stays with this holder's node (stay.ts). The register then does not show if it is held. */
+  readonly stay: 'kept' | 'recalled' | null;
 }
 
 /** The changes that one node makes to the queue. It is idempotent, provided that only its first new request steals. */
 export interface QueueUpdate {
   readonly lease: LeaseId | null;
-  /** Entries of `lease` that are not listed here are removed. `mode` is null for a request that was queued before. */
+  /**
+   * Entries of `lease` that are not listed here are removed. `mode` is null for a request that was queued before. An
+   * entry has a token only if it has borrowed the lock from a stay.
+   */
   readonly requests: ReadonlyMap<number, { readonly entry: QueueEntry; readonly mode: AcquireMode | null }>;
   /**
    * Requests whose callers are about to time out. Unless they are granted, they go to the end of the queue. Otherwise
    * an overloaded lock would pass from one caller that has just timed out to the next, and serve none.
    */
   readonly late?: ReadonlySet<number>;
+  /** The token of a stay that has been recalled. A steal takes no lock from any other stay. */
+  readonly recalledToken?: number | null;
   readonly statusOf: (lease: LeaseId) => LeaseStatus;
   readonly systemMs: number;
 }
@@ -67,15 +78,21 @@ export function lockPrefix(kind?: LockKind): RegisterKey {
   return prefixOf(SPACE, kind);
 }
 
+export function lockSelector(kind?: LockKind): Selector {
+  return selectorOf(SPACE, kind);
+}
+
 /** Entries are stored as arrays, which are a third of the size of objects. A malformed entry is ignored. */
-export function readQueue(found: Versioned | null): QueueEntry[] {
-  if (found === null || !Array.isArray(found.value)) return [];
-  return found.value.filter(isStoredEntry).map(([lease, id, pid, permits, isFenced, sinceMs, token, data]) => {
-    return { lease, id, pid, permits, isFenced, sinceMs, token: token === THIS_VERSION ? found.version : token, data };
+export function readQueue(found: RegisterState): QueueEntry[] {
+  const stored = termIn(found);
+  if (!Array.isArray(stored)) return [];
+  return stored.filter(isStoredEntry).map(([lease, id, pid, permits, isFenced, sinceMs, given, data, stay = null]) => {
+    const token = given === THIS_VERSION ? found.version : given;
+    return { lease, id, pid, permits, isFenced, sinceMs, token, data, stay };
   });
 }
 
-type StoredEntry = [LeaseId, number, Pid, number, boolean, number, number | null, unknown];
+type StoredEntry = [LeaseId, number, Pid, number, boolean, number, number | null, unknown, QueueEntry['stay']?];
 
 function isStoredEntry(value: unknown): value is StoredEntry {
   return Array.isArray(value) && typeof value[0] === 'string' && isPid(value[2]) && Number.isFinite(value[5]);
@@ -87,12 +104,36 @@ export function queueChange(update: QueueUpdate, mustWrite: boolean): RegisterCh
     const before = readQueue(found);
     const after = applyUpdate(before, update);
     if (!mustWrite && after.length === before.length && after.every((entry, i) => entry === before[i])) return KEEP;
-    if (after.length === 0) return null;
-    return after.map((e): StoredEntry => [e.lease, e.id, e.pid, e.permits, e.isFenced, e.sinceMs, e.token, e.data]);
+    return after.length === 0 ? null : bytesOfQueue(after);
   };
 }
 
-/** Whether any node may remove the entry. */
+/** Returns the change that asks a node to end its stay. */
+export function recallChange(kept: QueueEntry): RegisterChange {
+  return (found) => {
+    const [first, ...waiters] = readQueue(found);
+    return first?.stay === 'kept' && isSameEntry(first, kept)
+      ? bytesOfQueue([{ ...first, stay: 'recalled' }, ...waiters])
+      : KEEP;
+  };
+}
+
+function bytesOfQueue(queue: readonly QueueEntry[]): string {
+  return bytesOf(
+    queue.map((e): StoredEntry => [e.lease, e.id, e.pid, e.permits, e.isFenced, e.sinceMs, e.token, e.data, e.stay]),
+  );
+}
+
+export function isSameEntry(a: QueueEntry, b: QueueEntry): boolean {
+  return a.id === b.id && a.lease === b.lease;
+}
+
+/** The entry of a stay that must be recalled before a request that does not wait can be answered. */
+export function stayIn([first]: readonly QueueEntry[], recalledToken: number | null = null): QueueEntry | null {
+  return first !== undefined && first.stay !== null && first.token !== recalledToken ? first : null;
+}
+
+/** Whether any node may/** Whether any node may remove the entry. */
 export function isAbandoned({ isFenced, token }: QueueEntry, status: LeaseStatus): boolean {
   return status === 'expired' || (status === 'suspected' && isFenced && token !== null);
 }
@@ -105,7 +146,7 @@ export function applyUpdate(before: readonly QueueEntry[], update: QueueUpdate):
     const wanted = requests.get(entry.id)?.entry;
     if (wanted === undefined) return [];
     queued.add(entry.id);
-    return [equalTerms(entry.data, wanted.data) ? entry : { ...entry, data: wanted.data }];
+    return [updated(entry, wanted)];
   });
   const isLate = (entry: QueueEntry): boolean =>
     entry.lease === lease && entry.token === null && late?.has(entry.id) === true;
@@ -113,13 +154,35 @@ export function applyUpdate(before: readonly QueueEntry[], update: QueueUpdate):
   for (const [id, { entry, mode }] of requests) {
     if (mode === null || queued.has(id)) continue;
     if (mode === 'wait') queue.push(entry);
-    else if (mode === 'steal') queue = grant([entry, ...queue.filter(({ token }) => token === null)], systemMs);
+    else if (stayIn(queue, update.recalledToken) !== null) continue;
+    else if (mode === 'steal') queue = steal(queue, entry, systemMs);
     else {
       const tried = grant([...queue, entry], systemMs);
       if (tried.at(-1)?.token !== null) queue = tried;
     }
   }
   return grant(queue, systemMs);
+}
+
+/** Whether an operator has taken the lock away from the holders whose tokens are the entry's data. */
+export function isRevocation({ data }: Pick<QueueEntry, 'data'>): boolean {
+  return Array.isArray(data) && data.every(Number.isInteger);
+}
+
+/** A revocation is refused if the lock has changed hands. */
+function steal(queue: QueueEntry[], entry: QueueEntry, systemMs: number): QueueEntry[] {
+  const tokens = queue.flatMap(({ token }) => token ?? []);
+  const isAsSeen = (): boolean =>
+    tokens.length > 0 && tokens.every((token) => (entry.data as number[]).includes(token));
+  if (isRevocation(entry) && !isAsSeen()) return queue;
+  return grant([entry, ...queue.filter(({ token }) => token === null)], systemMs);
+}
+
+/** Returns the same object if nothing has changed. A recall remains until the stay ends. */
+function updated(entry: QueueEntry, wanted: QueueEntry): QueueEntry {
+  if (wanted.token !== null && (wanted.token !== entry.token || entry.stay !== null)) return wanted;
+  const stay = wanted.stay && (entry.stay ?? wanted.stay);
+  return stay === entry.stay && equalTerms(entry.data, wanted.data) ? entry : { ...entry, data: wanted.data, stay };
 }
 
 /** Grants requests from the front of the queue while the permits allow another holder. No request overtakes another. */

@@ -1,11 +1,12 @@
 /**
- * The process `Paxtor.Locks`, one per node. It renews the node's lease, queues the lock requests of all threads, and
- * gives those threads access to the registers. It runs on the system thread, so a blocked application cannot delay it.
+ * The process `Paxtor.Locks`, one per node. It renews the node's lease, and queues the lock requests of all threads.
+ * It runs on the system thread, so a blocked application cannot delay it.
  *
  * Invariants (kv/paxos/PROTOCOL.md, 10):
  *
  * - A grant is delivered only while the node's lease is valid, and all holds end when that lease is lost.
  * - A request of another node is removed only if its lease has expired, by a steal, or for a fenced takeover.
+ * - A shutdown takes no lock from a function. The lease is renewed until the last function has ended.
  * - Nodes coordinate only through registers. Change hints shorten waits, and polls cover hints that are lost.
  */
 import { Exit, isDown, isPid, type Pid, type TimerHandle } from '../../../runtime/index.ts';
@@ -20,24 +21,25 @@ import {
 } from '../../../runtime/internal.ts';
 import { Next, type CallResult, type CastResult, type InitResult } from '../../../supervisors/index.ts';
 import {
-  KEEP,
+  listRegisters,
   nameInKey,
-  type HintListener,
-  type RegisterChange,
+  rangeOf,
   type RegisterKey,
   type Registers,
-  type Versioned,
+  type RegisterState,
 } from '../../backends/registers.ts';
 import { asStoreError, type StoreError } from '../../errors.ts';
 import type { Shape } from '../../servers/shape.ts';
 import { StoreServer } from '../../servers/store-server.ts';
+import { selectsOf } from '../../selector.ts';
 import { pause, within } from '../../waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
 import { leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
 import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
 import { log } from '../log-messages.ts';
-import { LockTable, type TrackedRequest } from './lock-table.ts';
+import { isPending, type TrackedRequest } from './local-queue.ts';
+import { LockTable } from './lock-table.ts';
 import {
   isServiceCast,
   toSentError,
@@ -51,7 +53,8 @@ import {
   type ServiceReplies,
   type ServiceReply,
 } from './messages.ts';
-import { lockPrefix, queueChange, readQueue, type LockKind } from './queue.ts';
+import { lockPrefix, lockSelector, queueChange, readQueue, stayIn, type LockKind } from './queue.ts';
+import { recall } from './stay.ts';
 
 export interface LockServerArgs {
   readonly registers: Registers;
@@ -65,17 +68,19 @@ export interface LockServerArgs {
 interface Client {
   readonly pid: Pid;
   readonly requests: Map<number, TrackedRequest>;
-  /** The functions that end its watches and subscriptions. */
+  /** The functions that end its watches. */
   readonly subscriptions: Map<number, () => void>;
 }
 
 /** The phases after `running` are those of a graceful shutdown. */
 type Phase = 'running' | 'draining' | 'finishing' | 'closed';
 
-/** How long a graceful shutdown waits for functions that hold locks, and for singletons and actors. */
+/** How long a round of the shutdown waits for functions that hold locks, and for singletons and actors. */
 const DRAIN_MS = 5000;
 const DRAIN_SINGLETONS_MS = 20_000;
 const DRAIN_POLL_MS = 5;
+const FINISH_POLL_MS = 50;
+const NAMED_MAX = 10;
 /** The kinds of lock that a node refuses as soon as it starts to shut down, so that other nodes take them. */
 const ROLES: readonly LockKind[] = ['leader', 'singleton', 'cron', 'actors'];
 /** Entries of expired leases block no request, so their removal can wait until the failover is over. */
@@ -127,8 +132,6 @@ export class LockServer
     const client = this.#clientOf(cast.client);
     const { id } = cast;
     const notify = (event: ChannelEvent): void => this.#send(client, id, event);
-    const onHint: HintListener = (hint) =>
-      notify({ kind: 'hint', hint: hint && { key: hint.key, version: hint.version, value: hint.value } });
     const request = client.requests.get(id);
     switch (cast.kind) {
       case 'acquire':
@@ -136,9 +139,6 @@ export class LockServer
         break;
       case 'watchHolder':
         client.subscriptions.set(id, this.#table.watchHolder(cast.key, notify));
-        break;
-      case 'subscribe':
-        client.subscriptions.set(id, this.#registers.onChange(cast.prefix, onHint));
         break;
       case 'setData':
         if (request !== undefined) this.#table.setData(request, cast.data);
@@ -182,11 +182,8 @@ export class LockServer
     for (const client of this.#clients.values()) this.#send(client, 0, { kind: 'leaseLost' });
     const lost = this.#table.onLeaseLost();
     if (lost.length > 0) log(this.#at, { code: 'lease_lost', locks: lost.length, silentMs });
-    for (const client of this.#clients.values()) {
-      const { size } = client.requests;
-      for (const [id, { state }] of client.requests) if (state === 'gone') client.requests.delete(id);
-      if (client.requests.size < size) void this.#killIfBlocked(client);
-    }
+    for (const client of this.#clients.values())
+      if ([...client.requests.values()].some(({ state }) => state === 'lost')) void this.#killIfBlocked(client);
   }
 
   onUnavailable(): void {
@@ -269,35 +266,38 @@ export class LockServer
   async #answer(call: ServiceCall): Promise<ServiceReplies[ServiceCall['kind']]> {
     const registers = this.#registers;
     switch (call.kind) {
-      case 'read':
-        return registers.read(call.key, call.options);
-      case 'swap': {
-        const swap: RegisterChange = (found) => ((found?.version ?? 0) === call.expected ? call.value : KEEP);
-        const { isWritten, current } = await registers.change(call.key, swap, call.options);
-        return isWritten ? { isWritten, version: current?.version ?? 0 } : { isWritten, current };
-      }
-      case 'list':
-        return this.#list(call.prefix, call.limit);
       case 'queue':
         return this.#liveQueue(call.key, await registers.read(call.key));
       case 'queues':
         await this.#table.settled();
-        return Promise.all((await this.#list(call.prefix)).map((found) => this.#liveQueue(found.key, found)));
+        return this.#liveQueues(call.lockKind, call.prefix);
+      case 'liveLeases':
+        await this.#leases.resolve(call.leases);
+        return call.leases.filter((id) => this.#leases.recordOf(id) !== undefined);
       case 'lease':
         return this.#lease.current();
       case 'drain':
-        return this.#drain().then(() => null);
+        return this.#drain();
+      case 'finish':
+        return this.#finish().then(() => null);
     }
   }
 
-  async #list(prefix: RegisterKey, limit = Infinity): Promise<ServiceReplies['list']> {
-    const all = [];
-    for await (const found of this.#registers.list(prefix)) if (all.push(found) >= limit) break;
-    return all;
+  async #liveQueues(kind: LockKind, prefix: string | null): Promise<LiveQueue[]> {
+    const selects = prefix === null ? null : selectsOf({ kind: 'prefix', prefix });
+    const [selected, { length }] = [[] as (RegisterState & { readonly key: RegisterKey })[], lockPrefix(kind)];
+    for await (const found of listRegisters(this.#registers, rangeOf(lockSelector(kind))))
+      if (selects?.(found.key.slice(length)) !== false) selected.push(found);
+    return Promise.all(selected.map((found) => this.#liveQueue(found.key, found)));
   }
 
-  async #liveQueue(key: RegisterKey, found: Versioned | null): Promise<LiveQueue> {
-    const all = [...readQueue(found), ...this.#table.overflowOf(key)];
+  async #liveQueue(key: RegisterKey, found: RegisterState): Promise<LiveQueue> {
+    const kept = stayIn(readQueue(found));
+    const context = { registers: this.#registers, env: this.#at.env, leases: this.#leases };
+    const all = [
+      ...readQueue(kept === null ? found : await recall(context, key, kept)),
+      ...this.#table.overflowOf(key),
+    ];
     await this.#leases.resolve(all.map(({ lease }) => lease));
     const entries = all.flatMap((entry) => {
       const record = this.#leases.recordOf(entry.lease);
@@ -316,7 +316,7 @@ export class LockServer
 
   async #removeExpiredEntries(): Promise<void> {
     const statusOf = (id: LeaseId): LeaseStatus => (this.#leases.status(id) === 'expired' ? 'expired' : 'live');
-    for await (const found of this.#registers.list(lockPrefix())) {
+    for await (const found of listRegisters(this.#registers, rangeOf(lockSelector()))) {
       const leases = readQueue(found).map(({ lease }) => lease);
       await this.#leases.resolve(leases);
       if (this.self.signal.aborted) return;
@@ -336,7 +336,7 @@ export class LockServer
    * finishing may need them. The second lets the work finish that began during the first, and grants only its locks.
    * Durable actors stop in the second round, because the work of the first may call them.
    */
-  async #drain(): Promise<void> {
+  async #drain(): Promise<string[]> {
     const notified = new Set<TrackedRequest>();
     for (const phase of ['draining', 'finishing'] as const) {
       const isDue = ({ spec }: TrackedRequest): boolean => phase === 'finishing' || spec.lockKind !== 'actors';
@@ -345,11 +345,26 @@ export class LockServer
       for (const request of held) notified.add(request);
       await this.#untilReleased(held, drainMsOf);
     }
-    const remaining = this.#enterPhase('closed');
-    for (const request of remaining) request.notify({ kind: 'lost', reason: 'lock_stopped' });
-    // A thread closes a lost hold after its time to stop. If a thread is blocked, the lease must expire instead.
-    await this.#untilReleased(remaining, () => 3 * this.#lease.times.stopMs);
-    const released = remaining.some(({ state }) => state === 'held') ? null : this.#lease.release();
+    const ofProcesses = this.#enterPhase('closed').filter(({ spec }) => spec.owner !== null);
+    for (const request of ofProcesses) request.notify({ kind: 'lost', reason: 'lock_stopped' });
+    // A thread closes a lost hold after its time to stop.
+    await this.#untilReleased(ofProcesses, () => 3 * this.#lease.times.stopMs);
+    const inUse = this.#inUse();
+    const names = inUse.slice(0, NAMED_MAX).map(({ spec }) => `${spec.lockKind} ${describeValue(nameInKey(spec.key))}`);
+    if (inUse.length > 0) log(this.#at, { code: 'locks_in_use', locks: inUse.length, names });
+    return names;
+  }
+
+  /** The holds that a running thread has not closed. */
+  #inUse(): TrackedRequest[] {
+    const requests = [...this.#clients.values()].flatMap((client) => [...client.requests.values()]);
+    return requests.filter(({ state }) => state === 'held');
+  }
+
+  async #finish(): Promise<void> {
+    while (this.#inUse().length > 0 && !this.self.signal.aborted) await pause(this.#at.env, FINISH_POLL_MS);
+    // The holds of a thread that was terminated must end with the lease (`#killIfBlocked`).
+    const released = [...this.#table.requests()].some(({ state }) => state === 'held') ? null : this.#lease.release();
     this.#lease.close();
     await released;
     this.#table.onLeaseLost();
@@ -360,8 +375,7 @@ export class LockServer
     this.#phase = phase;
     const requests = [...this.#table.requests()];
     for (const request of requests)
-      if ((request.state === 'new' || request.state === 'waiting') && this.#refuses(request.spec))
-        this.#table.refuse(request, stoppingError(request.spec));
+      if (isPending(request) && this.#refuses(request.spec)) this.#table.refuse(request, stoppingError(request.spec));
     return requests.filter(({ state }) => state === 'held');
   }
 

@@ -1,6 +1,7 @@
 /** Requests a lock from the node's lock server, and waits for it until a timeout or an abort. */
 import type { Env, Self } from '../../../runtime/index.ts';
 import { describeValue, traceHooks, onAbort, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
+import { closedGate } from '../../calls/output-gate.ts';
 import { noQuorum, type OutcomeOfFailure, type StoreError } from '../../errors.ts';
 import { coordinationError } from '../error-messages.ts';
 import { clientAt, type ClientEvent } from '../lock-server/client.ts';
@@ -40,7 +41,8 @@ export function leaveWaiting(at: Scheduler): void {
 
 /** Resolves to null if the mode is `ifAvailable` and the lock is not free. */
 export function acquire(at: Scheduler, acquisition: Acquisition, limits: WaitLimits = {}): Promise<LockHold | null> {
-  const request = (): Promise<LockHold | null> => requestLock(at, acquisition, limits);
+  const send = (): Promise<LockHold | null> => requestLock(at, acquisition, limits);
+  const request = (): Promise<LockHold | null> => closedGate()?.then(send) ?? send();
   const step = { kind: 'store', of: LOCK_BUCKET, what: 'lock', key: () => acquisition.name } as const;
   // A rejection waits for the next event loop turn, so that a retry loop does not block the event loop.
   return (traceHooks === null ? request() : traceHooks.trace(step, request)).catch((error: unknown) =>

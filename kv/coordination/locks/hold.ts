@@ -63,6 +63,7 @@ export class LockHold implements Hold {
   #abortReason: (() => StoreError) | null = null;
   #released: Promise<void> | null = null;
   #onReleased: (() => void) | null = null;
+  #work: Promise<unknown> | null = null;
   #onDataSet: ((error: StoreError | null) => void) | null = null;
 
   constructor({ name, token, isExclusive, onLost }: Grant, channel: Channel, lease: ThreadLease, env: Env) {
@@ -129,18 +130,25 @@ export class LockHold implements Hold {
     });
   }
 
+  /** Names the work under this hold. If the hold is lost, the server passes on nothing until the work has settled. */
+  guard(work: Promise<unknown>): void {
+    this.#work = work;
+  }
+
   /** Marks the lock as lost. `error` is given if another lock of the same function was lost. */
   lose(reason: LossReason, error?: StoreError): void {
     const wasHeld = this.#state === 'held';
     if (wasHeld) this.#state = 'lost';
     this.#close();
     if (!wasHeld) return;
-    // The server may still count the lock as held. It must not pass it on before the work under it has stopped.
-    const delayMs = reason === 'holder_exited' ? 0 : this.lease.times.stopMs;
-    this.#env.setTimer(delayMs, () => this.#channel.send({ kind: 'close' }), true);
     const loss = error ?? this.#errorOf(reason);
     this.#abort(() => loss);
     asListener(() => this.#onLost(loss, reason));
+    // The server may still count the lock as held. It must not pass it on before the work under it has stopped.
+    const delayMs = reason === 'holder_exited' ? 0 : this.lease.times.stopMs;
+    const close = (): void => this.#channel.send({ kind: 'close' });
+    if (this.#work === null) this.#env.setTimer(delayMs, close, true);
+    else void this.#work.then(close);
   }
 
   onEvent(event: ClientEvent): void {

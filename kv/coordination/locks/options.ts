@@ -10,6 +10,7 @@ import {
   SIGNAL,
   type OptionRules,
 } from '../../calls/options.ts';
+import { assertArgument } from '../error-messages.ts';
 import type { LockRequest } from '../lock-server/messages.ts';
 import { SHARED } from '../lock-server/queue.ts';
 
@@ -60,6 +61,12 @@ const WITH_LOCK_RULES: OptionRules = {
   ifAvailable: BOOLEAN,
   steal: BOOLEAN,
 };
+
+/** Refuses a name that was left out. @throws `invalid_value` */
+export function assertLockName(operation: string, path: string, name: unknown, usage: string): void {
+  const isGiven = name !== undefined && typeof name !== 'function';
+  assertArgument(operation, path, isGiven, `a string or other plain data, as in ${usage}`);
+}
 
 /** @throws `invalid_value` */
 export function readWithLockOptions(

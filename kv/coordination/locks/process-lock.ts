@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 import type { EventEmitter } from 'node:events';
 import { isTagged, type Self } from '../../../runtime/index.ts';
-import { currentSelf, describeValue, innerOf, nameAtom, tuple2 } from '../../../runtime/internal.ts';
+import { currentSelf, describeValue, innerOf, neverResume, nameAtom, tuple2 } from '../../../runtime/internal.ts';
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
 import { KeyMap } from '../../key-map.ts';
 import { fenceKey, type FenceOptions, type HoldState } from '../../store/fence.ts';
@@ -86,7 +86,7 @@ export async function lock(key: unknown, options: LockOptions = {}): Promise<Hol
     if (innerOf(self).alive) throw error;
   }
   // As with a receive, the code of a process that has exited does not continue.
-  return new Promise(() => undefined);
+  return neverResume(self);
 }
 
 /** While a process waits in a receive, any code that runs in its context is a callback and not its function. */

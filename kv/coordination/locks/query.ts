@@ -4,13 +4,14 @@ import { runningScheduler } from '../../../runtime/internal.ts';
 import { nameInKey } from '../../backends/registers.ts';
 import { unwrapChecked } from '../../key.ts';
 import { currentScheduler, refuseNoNode } from '../../calls/scheduler.ts';
-import { createPrefix, selectsOf } from '../../selector.ts';
+import { createPrefix } from '../../selector.ts';
 import { pause, within } from '../../waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { callService } from '../lock-server/client.ts';
 import type { LiveEntry } from '../lock-server/messages.ts';
-import { lockPrefix, SHARED, type LockKind } from '../lock-server/queue.ts';
+import { SHARED, type LockKind } from '../lock-server/queue.ts';
 import { ANY, assertValidOptions, DURATION, SIGNAL, type OptionRules } from '../../calls/options.ts';
+import type { Hold } from './hold.ts';
 import { type WaitForLock } from './options.ts';
 import { runWithLocks } from './with-lock.ts';
 
@@ -66,19 +67,17 @@ export async function listLocks(kind: LockKind, options: LockQueryOptions = {}):
   const operation = 'Paxtor.query';
   assertValidOptions(operation, options, QUERY_RULES);
   const { prefix, signal, timeoutMs = Infinity } = options;
-  const selects =
-    prefix === undefined ? null : selectsOf(unwrapChecked(operation, createPrefix(prefix, 'options.prefix')));
+  const selector = prefix === undefined ? null : unwrapChecked(operation, createPrefix(prefix, 'options.prefix'));
   const at = runningScheduler() ?? (await refuseNoNode());
-  const keyPrefix = lockPrefix(kind);
-  const queues = await within(
-    callService(at, { kind: 'queues', prefix: keyPrefix }, Infinity),
-    at.env,
-    timeoutMs,
-    signal,
-  );
+  const call = {
+    kind: 'queues',
+    lockKind: kind,
+    prefix: selector?.kind === 'prefix' ? selector.prefix : null,
+  } as const;
+  const queues = await within(callService(at, call, Infinity), at.env, timeoutMs, signal);
   if (queues === null) throw coordinationError('lock_service_timeout', 'not-applied', { timeoutMs });
   return queues
-    .filter(({ key, entries }) => entries.length > 0 && selects?.(key.slice(keyPrefix.length)) !== false)
+    .filter(({ entries }) => entries.length > 0)
     .map(({ key, entries }) => ({
       key: nameInKey(key),
       holders: entries.filter(({ token }) => token !== null).map(statusOf),
@@ -90,11 +89,23 @@ function statusOf({ pid, token, sinceMs, permits, leaseMs }: LiveEntry): LockReq
   return { node: pid.node, pid, token, sinceMs, permits: permits === SHARED ? null : permits, leaseMs };
 }
 
-/** Steals a lock and keeps it for `keepMs`, so that a holder that is partitioned has stopped before the next begins. */
-export async function forceRelease(kind: LockKind, name: unknown, keepMs: number, onTaken: () => void): Promise<void> {
+/**
+ * Steals a lock and keeps it for `keepMs`, so that a holder that is partitioned has stopped before the next begins.
+ * With `tokens`, it resolves to false without any effect unless they include the tokens of all holders.
+ */
+export function forceRelease(
+  kind: LockKind,
+  name: unknown,
+  keepMs: number,
+  onTaken: () => void,
+  tokens: readonly number[] | null = null,
+): Promise<boolean> {
   const { env } = currentScheduler();
-  await runWithLocks('release', kind, [name], { steal: true }, (holds) => {
+  const keep = async (holds: readonly Hold[] | null): Promise<boolean> => {
+    if (holds === null) return false;
     onTaken();
-    return pause(env, keepMs, holds?.[0]?.signal);
-  });
+    await pause(env, keepMs, holds[0]?.signal);
+    return true;
+  };
+  return runWithLocks('release', kind, [name], { steal: true }, keep, tokens);
 }

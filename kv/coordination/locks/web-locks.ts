@@ -71,17 +71,24 @@ function request<T>(
     if (typeof given === 'symbol') throw new TypeError('locks.request: the name must be a string');
     const name = String(given);
     const callback = third ?? second;
-    if (typeof callback !== 'function') throw new TypeError('locks.request: the callback must be a function');
+    if (typeof callback !== 'function') throw new TypeError('locks.request: the last argument must be the callback');
     const options = readOptions(third === undefined ? undefined : second);
     assertSupported(name, options);
     const { signal, mode } = options;
     signal?.throwIfAborted();
     let granted: Hold | null | undefined;
-    const run = (hold: Hold | null): T => {
-      granted = hold;
-      onAbort(hold?.signal, () => hold?.state === 'lost' && reject(asWebError(hold.signal.reason)));
-      return callback(hold && { name, mode });
-    };
+    const run = (hold: Hold | null): Promise<T> =>
+      new Promise((end, fail) => {
+        granted = hold;
+        onAbort(hold?.signal, () => {
+          if (hold?.state !== 'lost') return;
+          const loss = hold.signal.reason as StoreError;
+          reject(asWebError(loss));
+          // By the specification, later requests do not wait for a callback whose lock was stolen.
+          if (loss.details['condition'] === 'lock_stolen') fail(loss);
+        });
+        Promise.resolve(callback(hold && { name, mode })).then(end, fail);
+      });
     withLock(name, options, run).then(resolve, (error: Error) => {
       if (granted === undefined && signal?.aborted === true) reject(signal.reason as Error);
       else reject(granted === undefined || granted?.state === 'lost' ? asWebError(error) : error);

@@ -12,17 +12,19 @@ import {
 import { nameInKey, type RegisterKey } from '../../backends/registers.ts';
 import { aborted, StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
-import { unwrapChecked, invalid } from '../../key.ts';
 import { STOPPING } from '../../servers/casts.ts';
 import { refuseNoNode } from '../../calls/scheduler.ts';
 import { within } from '../../waiting.ts';
+import { assertArgument } from '../error-messages.ts';
 import { log } from '../log-messages.ts';
 import type { LossReason } from '../lock-server/messages.ts';
 import { lockKey, type LockKind } from '../lock-server/queue.ts';
 import { acquire, type Acquisition } from './acquire.ts';
 import { noteFunctionHold, warnIfStuck } from './function-holds.ts';
 import type { Hold, LockHold } from './hold.ts';
-import { readWithLockOptions, type WithLockOptions } from './options.ts';
+import { untilOver } from './leftover-work.ts';
+import { assertLockName, readWithLockOptions, type WithLockOptions } from './options.ts';
+import { admitWaiter, refuseWaiter } from './waiters.ts';
 
 /**
  * Marks functions that began during a graceful shutdown. It is not used earlier, because it slows promises on Node.js
@@ -37,7 +39,8 @@ export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
 
 /**
  * Runs `fn` while holding the cluster-wide lock on `key`, and resolves to its result. Requests are granted in FIFO
- * order. The lock is not reentrant: a nested call for the same key waits forever.
+ * order, except that a node that keeps taking the lock can pass other nodes for about 20 ms. The lock is not reentrant:
+ * a nested call for the same key waits forever.
  *
  * ```ts
  * await withLock('invoices', async ({ signal }) => sendInvoices({ signal }));
@@ -45,11 +48,11 @@ export type LockedFunction<T, H> = (hold: H) => T | PromiseLike<T>;
  *
  * The lock is lost if this node cannot renew its lease, or if the calling process is killed. Then `signal` aborts, and
  * the call rejects with `lock_lost` when `fn` has ended, or after `leaseMs` at the latest. An error that `fn` throws
- * meanwhile is the `cause`. `signal` also aborts when the node starts to shut down. If the holder's node is lost, the
- * next caller gets the lock when that node's lease has expired.
+ * meanwhile is the `cause`. `signal` also aborts when the node starts to shut down, but the lock is kept until `fn` has
+ * ended. If the holder's node is lost, the next caller gets the lock when that node's lease has expired.
  *
- * If the call rejects with `timeout`, `aborted`, `stopped` or `invalid_value` before the lock is granted, `fn` does not
- * run. Without a quorum the call waits, but with `ifAvailable` or `steal` it rejects with `no_quorum`.
+ * If the call rejects with `timeout`, `aborted`, `stopped`, `overloaded` or `invalid_value` before the lock is granted,
+ * `fn` does not run. Without a quorum the call waits, but with `ifAvailable` or `steal` it rejects with `no_quorum`.
  *
  * Leases and fencing tokens follow Burrows, "The Chubby lock service for loosely-coupled distributed systems".
  */
@@ -62,8 +65,8 @@ export function withLock<T>(
 ): Promise<T>;
 export function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
 export async function withLock<T>(key: unknown, second: unknown, third?: unknown): Promise<T> {
-  const [options, fn] = readArguments<T>('withLock', second, third);
-  return await runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
+  const [options, fn] = readArguments<T>('withLock', key, second, third);
+  return runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
 }
 
 /**
@@ -89,19 +92,24 @@ export function withLocks<T>(
   fn: LockedFunction<T, readonly Hold[]>,
 ): Promise<T>;
 export async function withLocks<T>(keys: readonly unknown[], second: unknown, third?: unknown): Promise<T> {
-  if (!Array.isArray(keys)) unwrapChecked('withLocks', invalid('keys', 'the first argument must be an array of keys'));
-  const [options, fn] = readArguments<T>('withLocks', second, third);
+  assertArgument('withLocks', 'keys', Array.isArray(keys), 'an array. For one key, write withLock(key, fn)');
+  const [options, fn] = readArguments<T>('withLocks', keys, second, third);
   return runWithLocks('withLocks', 'lock', keys, options, fn);
 }
 
 function readArguments<T>(
   operation: string,
+  key: unknown,
   second: unknown,
   third: unknown,
 ): [WithLockOptions, LockedFunction<T, unknown>] {
-  const [options, fn] = typeof second === 'function' && third === undefined ? [{}, second] : [second, third];
-  if (typeof fn !== 'function')
-    unwrapChecked(operation, invalid('fn', 'the last argument must be the function to run'));
+  const [options = {}, fn] = typeof second === 'function' && third === undefined ? [{}, second] : [second, third];
+  const first = operation === 'withLock' ? 'key' : 'keys';
+  const usage = `${operation}(${first}, fn) or ${operation}(${first}, options, fn)`;
+  assertLockName(operation, first, key, usage);
+  assertArgument(operation, 'fn', typeof fn === 'function', `the last argument, as in ${usage}`);
+  const instead = '{ timeoutMs: 5000 }. A lock has no duration. To lock several keys, write withLocks([a, b], fn)';
+  assertArgument(operation, 'options', typeof options === 'object', `an object such as ${instead}`);
   return [options as WithLockOptions, fn as LockedFunction<T, unknown>];
 }
 
@@ -115,15 +123,20 @@ export async function runWithLocks<T>(
   names: readonly unknown[],
   options: WithLockOptions,
   fn: LockedFunction<T, readonly Hold[] | null>,
+  data: unknown = null,
 ): Promise<T> {
   const keys = names.map((name) => lockKey(operation, kind, name));
   const request = {
     operation,
     kind,
+    data,
     isNested: lateWork.getStore() === true,
     ...readWithLockOptions(operation, options),
   };
   const at = runningScheduler() ?? (await refuseNoNode());
+  const leave = admitWaiter(at);
+  // Nothing awaits the refusal, because each suspended call would keep its frame on the heap.
+  if (leave === null) return refuseWaiter(at);
   const scope = new LockScope(at, options.signal, keys.length);
   const acquired = scope.acquireAll(request, keys, options.timeoutMs);
   for (const key of keys) warnIfStuck(at, key, acquired);
@@ -134,6 +147,8 @@ export async function runWithLocks<T>(
     // A release without a quorum would delay the rejection beyond the caller's timeout.
     void scope.release();
     throw error;
+  } finally {
+    leave();
   }
   try {
     if (holds !== null)
@@ -154,11 +169,16 @@ class LockScope {
   readonly #signal: AbortSignal | undefined;
   #loss: StoreError | null = null;
   #onLoss: (() => void) | null = null;
+  readonly #caller: ReturnType<Scheduler['find']>;
+  /** The caller was already waiting for a message when the function started, so it does not await the function. */
+  #isDetached = false;
+  #ended: Promise<void> | null = null;
+  #onEnded: (() => void) | null = null;
 
   constructor(at: Scheduler, signal: AbortSignal | undefined, lockCount: number) {
     this.#at = at;
     const caller = currentSelf();
-    const process = caller && at.find(caller.pid);
+    const process = (this.#caller = caller && at.find(caller.pid));
     // A process that returns may leave work running. If it is killed, that work may never get its replies.
     const onExit = (): void => at.env.defer(() => process?.isInterrupted === true && this.#onCallerKilled());
     this.#waiting = lockCount > 1 || process !== undefined ? new AbortController() : null;
@@ -194,7 +214,12 @@ class LockScope {
     // Other code may have blocked this thread since the grant. No await may separate the last check from the call.
     for (let verdict; (verdict = this.#pendingVerdict()) !== null;) await verdict;
     if (this.#loss !== null) throw this.#loss;
+    // The function can lose a lock before it first yields, so the holds are guarded before it is called.
+    const ended = (this.#ended = new Promise<void>((resolve) => (this.#onEnded = resolve)));
+    this.#isDetached = this.#caller?.waiting === true;
+    for (const hold of this.#holds.values()) hold.guard(ended);
     const work = outcomeOf(fn);
+    void work.then(this.#onEnded);
     let outcome = await new Promise<Outcome<T> | null>((resolve) => {
       this.#onLoss = () => resolve(null);
       void work.then(resolve);
@@ -204,12 +229,9 @@ class LockScope {
     if (loss === null && outcome !== null)
       return 'value' in outcome ? outcome.value : Promise.reject(outcome.error as Error);
     const [hold] = [...this.#holds.values()] as [LockHold];
-    // A graceful shutdown has already waited for the function, so it gets no further time.
-    outcome ??= await within(
-      work,
-      this.#at.env,
-      this.#at.whereis(STOPPING) === undefined ? hold.lease.times.leaseMs : 0,
-    );
+    // The timer must not keep the OS process alive after a shutdown.
+    const waitMs = this.#at.whereis(STOPPING) === undefined ? hold.lease.times.leaseMs : 0;
+    outcome ??= await within(work, this.#at.env, waitMs);
     if (outcome === null) void work.then((late) => 'error' in late && this.#logLateFailure(hold, late.error));
     throw outcome !== null && 'error' in outcome ? withCause(loss as StoreError, outcome.error) : loss;
   }
@@ -234,8 +256,14 @@ class LockScope {
 
   #onCallerKilled(): void {
     for (const hold of this.#holds.values()) hold.lose('holder_exited');
+    if (this.#ended !== null) void untilOver(this.#at.env, this.#ended, () => this.#isAbandoned()).then(this.#onEnded);
     this.#loss ??= aborted('not-applied');
     this.#waiting?.abort();
+  }
+
+  #isAbandoned(): boolean {
+    const wait = this.#caller?.abandonedWait;
+    return wait === 'call' || (wait === 'receive' && !this.#isDetached);
   }
 
   #logLateFailure({ key }: Hold, error: unknown): void {

@@ -1,14 +1,20 @@
 /**
- * The hosts of one actor type. A host is a member while it holds the type's shared lock, so one lease and one lock
- * entry stand for all of its actors. A host process requests the lock once: after it has left, it never returns.
+ * The hosts of one actor type, and their shards. A host is a member while it holds the type's shared lock, so one lease
+ * and one lock entry stand for all of its actors. A host process requests the lock once: after it has left, it never
+ * returns.
  */
 import { Exit, type Down, type Pid, type Self } from '../../../runtime/index.ts';
 import { innerOf, onAbort, type Scheduler } from '../../../runtime/internal.ts';
-import type { RegisterKey } from '../../backends/registers.ts';
-import { chooseByHash } from '../../hash.ts';
+import { Follower } from '../../backends/follower.ts';
+import type { RegisterState } from '../../backends/registers.ts';
+import { noQuorum } from '../../errors.ts';
+import { within } from '../../waiting.ts';
+import { callService, isServiceExpected, OPERATION_MS } from '../lock-server/client.ts';
+import { LOCK_BUCKET } from '../lock-server/messages.ts';
+import { lockKey, readQueue } from '../lock-server/queue.ts';
+import { registersAt } from '../registers.ts';
 import { ignoreStoreError } from '../retry.ts';
-import { clientAt, isServiceExpected, liveEntries } from '../lock-server/client.ts';
-import { lockKey } from '../lock-server/queue.ts';
+import { assignShards, chooseByHash } from './choice.ts';
 
 interface Member {
   readonly pid: Pid;
@@ -16,31 +22,41 @@ interface Member {
   status: 'up' | 'stopping' | 'disconnected' | 'exited';
 }
 
-/** The members are polled, because hints may be lost and a lease expires without a write to the lock. */
+/** A poll also finds the members whose leases have expired, which does not change the lock. */
 const POLL_MS = 5000;
 /** How old the view may be while a call waits for a member. */
 const FRESH_MS = 200;
 const DEPARTED_MAX = 1000;
 
+const nameOf = ({ pid }: Member): string => pid.key;
+
 export class Members {
-  /** These functions are called after the members may have changed. */
+  /** These functions are called after the members have changed. Shards change their hosts only then. */
   readonly listeners: Set<() => void> = new Set();
   readonly #self: Self;
   readonly #at: Scheduler;
-  readonly #key: RegisterKey;
+  readonly #follower: Follower;
   #members = new Map<string, Member>();
+  /** The member that owns each shard. */
+  #owners: readonly Member[] = [];
   readonly #departed = new Set<string>();
   #readAtMs = -Infinity;
-  #reading: Promise<void> | null = null;
-  #nextRead: Promise<void> | null = null;
-  #isSubscribed = false;
+  /** Resolves when the members reflect the state that the follower has reported last. */
+  #updated: Promise<void> = Promise.resolve();
+  /** The states of the lock are numbered, because their updates can finish in any order. */
+  #reportedStates = 0;
+  #appliedState = 0;
 
   /** `self` gets the DOWN messages of the members, and must pass them to `onDown`. */
   constructor(self: Self, type: string) {
     this.#self = self;
     this.#at = innerOf(self).scheduler;
-    this.#key = lockKey('actors', 'actors', type);
-    this.#poll();
+    this.#follower = new Follower(registersAt(this.#at), this.#at.env, lockKey('actors', 'actors', type), {
+      pollMs: () => POLL_MS,
+      onState: (state) => void (this.#updated = this.#update(state)).catch(ignoreStoreError),
+    });
+    onAbort(self.signal, () => this.#follower.stop());
+    this.refresh();
   }
 
   has(host: Pid): boolean {
@@ -52,14 +68,34 @@ export class Members {
     return status === 'up' || status === 'stopping';
   }
 
-  /** The connected host that should run a new activation. It is a stopping one only if `mayStop` is set. */
-  place(key: string, mayStop = false): Pid | null {
-    return this.#highest(key, ({ status }) => status === 'up' || (mayStop && status === 'stopping'));
+  /**
+   * The member that owns a shard. It need not be connected, so that hosts agree on the result however they are
+   * connected. While their views of the members differ, a shard can have two owners or none.
+   */
+  ownerOf(shard: number): Pid | null {
+    return this.#owners[shard]?.pid ?? null;
   }
 
-  /** Like `place`, but chooses among all members, so that hosts agree on the result however they are connected. */
-  responsibleFor(key: string): Pid | null {
-    return this.#highest(key, () => true);
+  /** The shards that a host owns, in ascending order. */
+  shardsOf(host: Pid): number[] {
+    return this.#owners.flatMap(({ pid }, shard) => (pid.equals(host) ? [shard] : []));
+  }
+
+  /**
+   * The connected host that should activate the actors of a shard: its owner if possible. It is a stopping host only if
+   * `mayStop` is set.
+   */
+  place(shard: number, mayStop = false, except: ReadonlySet<string> | null = null): Pid | null {
+    const isEligible = ({ pid, status }: Member): boolean =>
+      (status === 'up' || (mayStop && status === 'stopping')) && except?.has(pid.key) !== true;
+    const owner = this.#owners[shard];
+    if (owner !== undefined && isEligible(owner)) return owner.pid;
+    return chooseByHash(String(shard), [...this.#members.values()].filter(isEligible), nameOf)?.pid ?? null;
+  }
+
+  /** Whether a member is left besides these, which are given by the keys of their pids. */
+  hasOtherThan(hosts: ReadonlySet<string>): boolean {
+    return [...this.#members.keys()].some((host) => !hosts.has(host));
   }
 
   /**
@@ -77,23 +113,20 @@ export class Members {
   }
 
   /** Resolves after a linearizable read that starts after this call. Concurrent callers share it. */
-  read(): Promise<void> {
-    const start = (): Promise<void> => {
-      this.#nextRead = null;
-      return (this.#reading = this.#read().finally(() => (this.#reading = null)));
-    };
-    return this.#nextRead ?? (this.#reading === null ? start() : (this.#nextRead = this.#reading.then(start, start)));
+  async read(): Promise<void> {
+    const { env } = this.#at;
+    this.#readAtMs = env.now();
+    const updated = new Promise<void>((resolve) => this.#follower.follow(() => resolve(this.#updated)));
+    if ((await within(updated, env, OPERATION_MS, this.#self.signal)) === null) throw noQuorum(LOCK_BUCKET);
   }
 
   /** Reads the members in the background unless the view is fresh, and reconnects to them. */
   refresh(): void {
-    if (this.#isFresh() || this.#reading !== null) return;
-    this.read().catch(ignoreStoreError);
-    for (const member of this.#members.values()) {
-      if (member.status !== 'disconnected') continue;
-      if (this.#self.nodes().includes(member.pid.node)) this.#monitor(member);
-      else this.#at.outside.watchNode(member.pid.nodeAtom);
-    }
+    if (this.#isFresh() || !isServiceExpected(this.#at)) return;
+    this.#readAtMs = this.#at.env.now();
+    if (this.#follower.isFollowing) this.#follower.refresh();
+    else this.#follower.follow();
+    this.#reconnect();
   }
 
   onDown({ object, reason }: Down): void {
@@ -110,29 +143,28 @@ export class Members {
     return this.#at.env.now() < this.#readAtMs + FRESH_MS;
   }
 
-  #poll(): void {
-    if (this.#self.signal.aborted) return;
-    this.refresh();
-    this.#at.env.setTimer(POLL_MS, () => this.#poll(), true);
+  #reconnect(): void {
+    for (const member of this.#members.values()) {
+      if (member.status !== 'disconnected') continue;
+      if (this.#self.nodes().includes(member.pid.node)) this.#monitor(member);
+      else this.#at.outside.watchNode(member.pid.nodeAtom);
+    }
   }
 
-  #subscribe(): void {
-    this.#isSubscribed = true;
-    const unsubscribe = clientAt(this.#at).subscribe({ kind: 'subscribe', prefix: this.#key }, ({ kind }) => {
-      if (kind === 'closed') this.#isSubscribed = false;
-      else this.read().catch(ignoreStoreError);
-    });
-    onAbort(this.#self.signal, unsubscribe);
-  }
-
-  async #read(): Promise<void> {
-    if (!this.#isSubscribed && isServiceExpected(this.#at)) this.#subscribe();
-    this.#readAtMs = this.#at.env.now();
-    const entries = await liveEntries(this.#at, this.#key);
+  async #update(state: RegisterState): Promise<void> {
+    const number = ++this.#reportedStates;
+    const queue = readQueue(state);
+    const leases = queue.map(({ lease }) => lease);
+    const live = await callService(this.#at, { kind: 'liveLeases', leases }, OPERATION_MS);
+    if (number < this.#appliedState) return;
+    this.#appliedState = number;
+    this.#reconnect();
+    const entries = queue.filter(({ lease }) => live.includes(lease));
     const before = this.#members;
     this.#members = new Map(entries.map(({ pid }) => [pid.key, before.get(pid.key) ?? this.#add(pid)]));
-    if (before.size !== entries.length || entries.some(({ pid }) => !before.has(pid.key)))
-      for (const listener of this.listeners) listener();
+    if (before.size === entries.length && entries.every(({ pid }) => before.has(pid.key))) return;
+    this.#owners = assignShards([...this.#members.values()], nameOf);
+    for (const listener of this.listeners) listener();
   }
 
   #add(pid: Pid): Member {
@@ -144,10 +176,5 @@ export class Members {
   #monitor(member: Member): void {
     member.status = 'up';
     if (!this.#self.signal.aborted) this.#self.monitor(member.pid);
-  }
-
-  #highest(key: string, isEligible: (member: Member) => boolean): Pid | null {
-    const eligible = [...this.#members.values()].filter(isEligible);
-    return chooseByHash(key, eligible, ({ pid }) => pid.key)?.pid ?? null;
   }
 }

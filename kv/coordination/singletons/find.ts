@@ -4,11 +4,11 @@
  */
 import { hasCode, isDown, isPid, isTagged, isTuple, type Pid, type Self } from '../../../runtime/index.ts';
 import {
+  afterTurn,
   describeValue,
   GEN_CALL,
   innerOf,
   isReplyTo,
-  isOnOtherMachine,
   nameAtom,
   onAbort,
   tuple2,
@@ -26,7 +26,7 @@ import { coordinationError } from '../error-messages.ts';
 import { clientAt, currentHolder, type ClientEvent } from '../lock-server/client.ts';
 import type { HolderEvent } from '../lock-server/messages.ts';
 import type { QueueEntry } from '../lock-server/queue.ts';
-import { askOrNull, ERROR, MOVE, OK, WHERE } from './messages.ts';
+import { askOrNull, ERROR, LOCATE, MOVE, OK, RECALL, WHERE } from './messages.ts';
 import { chooseNode, chooseOtherNode, startRunnerOn, type SingletonPlacement } from './placement.ts';
 import { spawnRunner } from './runner.ts';
 import type { SingletonJob } from './spec.ts';
@@ -104,12 +104,6 @@ function isReachable(at: Scheduler, pid: Pid): boolean {
   return pid.nodeAtom === at.nodeName ? at.isAlive(pid) : at.outside.nodes().includes(pid.nodeAtom);
 }
 
-/** @throws `noconnection` */
-function assertLinkable(at: Scheduler, { key }: SingletonRef, pid: Pid): void {
-  if (!isOnOtherMachine(pid.node) || isReachable(at, pid)) return;
-  throw coordinationError('singleton_not_linked', 'not-applied', { name: describeValue(key), node: pid.node });
-}
-
 function isSameClass({ classId }: SingletonRef, running: string | null): boolean {
   return classId === null || running === null || classId === running;
 }
@@ -140,6 +134,9 @@ function startLookup(at: Scheduler, ref: SingletonRef, lookups: Map<RegisterKey,
         const locator = new Locator(self, ref);
         resolve((lookup.location = await locator.locate()));
         await locator.untilInvalid(lookup.location);
+        forget();
+        // The exit tells the runner that all casts have been sent, including those that waited for this lookup.
+        await afterTurn(at.env);
       } catch (error) {
         forget();
         reject(error as Error);
@@ -173,7 +170,6 @@ class Locator {
     let event = await this.#nextEvent(Infinity);
     for (let waitMs = RETRY_MS_MIN; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
       const holder = event === null ? await holderWithin(this.#self, this.#ref, this.#deadlineMs) : event.holder;
-      if (holder !== null) assertLinkable(this.#at, this.#ref, holder.pid);
       const runner = holder?.pid ?? (await this.#startRunner());
       const answer = runner === null ? null : await this.#askWhere(runner);
       const location = locationIn(answer);
@@ -192,7 +188,7 @@ class Locator {
     const isExited = isDown(this.#self.monitor(pid));
     for (;;) {
       const message = await this.#self.receive();
-      if (isExited(message) || isClosed(message)) return;
+      if (isExited(message) || isClosed(message) || message === RECALL) return;
       if (
         isHolderEvent(message) &&
         message.holder?.token !== token &&
@@ -217,7 +213,7 @@ class Locator {
   /** Resolves to the runner's answer, to an event that names another holder, or to null if the runner is gone. */
   async #askWhere(runner: Pid): Promise<unknown> {
     const self = this.#self;
-    const request = sendRequestTo(self, runner, GEN_CALL, WHERE);
+    const request = sendRequestTo(self, runner, GEN_CALL, LOCATE);
     const isOtherHolder = (message: unknown): boolean => isHolderEvent(message) && !runner.equals(message.holder?.pid);
     const isRelevant = (message: unknown): boolean => isReplyTo(request, message) || isOtherHolder(message);
     const message = await self.receive(isRelevant, { timeoutMs: this.#remainingMs(), otherwise: null });

@@ -11,6 +11,10 @@ export const NAMES_SERVER: Atom = nameAtom('Paxtor.Names');
 
 /** Asks a runner for its process. It answers `{ok, Pid, Token, ClassId}`, `{error, Reason}` or `again`. */
 export const WHERE: Atom = nameAtom('where');
+/** Like `WHERE`, from a process that caches the answer for its thread until it exits. */
+export const LOCATE: Atom = nameAtom('locate');
+/** Before a planned stop, a runner tells those processes to exit, so that no cast is sent to the former singleton. */
+export const RECALL: Atom = nameAtom('recall');
 /**
  * `{move, Node}` asks a runner to leave for that node, or with null for any other node. It answers when it has left, or
  * if no such node can run the singleton.

@@ -14,7 +14,7 @@ import type { Shape } from '../../servers/shape.ts';
 import { StoreServer } from '../../servers/store-server.ts';
 import { isServiceExpected } from '../lock-server/client.ts';
 import { classKey, isNamesRequest, type Offer, type OfferRequest, type StartRequest } from './messages.ts';
-import { Rebalancer } from './rebalance.ts';
+import { keepBalanced } from './rebalance.ts';
 import { spawnRunner } from './runner.ts';
 import { runningOn } from './running.ts';
 import { findStart, startFromSent } from './spec.ts';
@@ -28,7 +28,7 @@ export class NamesServer extends StoreServer<null, NamesCall, never, null> {
   readonly #firstOfferMs = new Map<string, number>();
 
   protected override begin(): InitResult<null> {
-    new Rebalancer(this.self).scheduleRound();
+    keepBalanced(this.self);
     return Next.ok(null);
   }
 

@@ -138,7 +138,7 @@ export function name(key: unknown, spec: SingletonSpec, options: SingletonOption
   const ref = {
     ...readSingletonSpec(operation, key, spec, options.classId),
     ...checked,
-    isPinned: eager || checked.placement !== undefined,
+    isPinned: eager || checked.placement !== 'balanced',
     lockKey: singletonKey(operation, key),
   };
   if (ref.sent === null && (ref.placement ?? 'local') !== 'local')

@@ -20,8 +20,8 @@ export interface SingletonOptions {
   /** Chooses the node that starts the singleton. Default: the less loaded of two random nodes. */
   readonly placement?: SingletonPlacement;
   /**
-   * Stops a server after this many milliseconds without a call or cast. The next call or cast starts it again. Default:
-   * never.
+   * Stops a server after this many milliseconds without a message of any kind. The next call or cast starts it
+   * again. Default: never.
    */
   readonly idleMs?: number;
   /** How long a call waits for the singleton to run. Default: 10,000 ms. */
@@ -43,8 +43,8 @@ export interface CheckedSingletonOptions {
 const RULES: OptionRules = {
   eager: BOOLEAN,
   placement: [
-    (placement) => placement === 'local' || placement === 'hash' || typeof placement === 'function',
-    "'local', 'hash' or a function that chooses a node",
+    (placement) => ['local', 'hash', 'balanced'].includes(placement as string) || typeof placement === 'function',
+    "'local', 'hash', 'balanced' or a function that chooses a node",
   ],
   idleMs: [(ms) => ms === null || (isPositive(ms) && ms < Infinity), 'a positive number of milliseconds'],
   timeoutMs: [isPositive, 'a positive number of milliseconds'],

@@ -3,9 +3,9 @@ import { hasCode, isPid, type Pid, type Self } from '../../../runtime/index.ts';
 import { describeValue, innerOf, messageOf, nameAtom, tuple2, type Scheduler } from '../../../runtime/internal.ts';
 import { multiCallFrom } from '../../../supervisors/server/request.ts';
 import type { StoreError } from '../../errors.ts';
-import { chooseByHash } from '../../hash.ts';
 import { runInHelper } from '../../servers/processes.ts';
 import { coordinationError } from '../error-messages.ts';
+import { chooseByHash } from '../placement/choice.ts';
 import {
   askOrNull,
   NAMES_SERVER,
@@ -23,13 +23,14 @@ import type { SingletonJob } from './spec.ts';
  *
  * - `local` chooses the node of the first caller.
  * - `hash` chooses the same node for a key, as long as the same nodes can run the singleton.
+ * - `balanced` starts like the default, and restarts singletons on a node that joins later. They lose their state.
  * - A function gets the names of those nodes, and returns one of them.
  *
  * By default, two random nodes are asked, and the node with fewer singletons is chosen. A node that does not answer
- * within a second is left out. Only singletons with the default placement are rebalanced when a node joins.
+ * within a second is left out.
  */
 export type SingletonPlacement =
-  'local' | 'hash' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);
+  'local' | 'hash' | 'balanced' | ((nodes: readonly string[], key: unknown) => string | Promise<string>);
 
 type NodeOffer = Offer & { readonly node: string };
 
@@ -49,8 +50,9 @@ export async function chooseNode(
   placement: SingletonPlacement | undefined,
 ): Promise<string> {
   if (placement === 'local' || sent === null) return self.node;
+  innerOf(self).scheduler.outside.connectAll();
   const all = [self.node, ...self.nodes()];
-  if (placement === undefined) return (await leastLoaded(self, all, sent)) ?? self.node;
+  if (placement === undefined || placement === 'balanced') return (await leastLoaded(self, all, sent)) ?? self.node;
   const nodes = (await offersOf(self, all, sent)).map(({ node }) => node).sort();
   if (nodes.length === 0) return self.node;
   if (placement === 'hash') return chooseByHash(singletonKey('placement', key), nodes, (node) => node) as string;

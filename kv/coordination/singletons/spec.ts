@@ -2,6 +2,7 @@
  * What a singleton is started from. Another node can start it if that node knows the code by name: as a class that it
  * has passed to `Paxtor.name` too, or as one of its `modules`. Functions run only on the thread that has them.
  */
+import { readVariable } from '../../../runtime/environment.ts';
 import { isSendable, type Scheduler } from '../../../runtime/internal.ts';
 import type { ChildSpec, RunnableClass, Shutdown, Start, StartFunction } from '../../../supervisors/index.ts';
 import { checkChildSpec } from '../../../supervisors/start/child-spec.ts';
@@ -34,6 +35,10 @@ type NamedStart = Exclude<Start, StartFunction>;
 const classes: Map<string, RunnableClass> = new Map();
 /** Classes that a reload has replaced. */
 const replaced: WeakSet<RunnableClass> = new WeakSet();
+
+export function shutdownMsOf({ shutdown }: SingletonJob): number {
+  return shutdown === 'infinity' ? Infinity : shutdown === 'brutalKill' ? 0 : shutdown;
+}
 
 /** @throws `bad_child_spec`, `invalid_value` */
 export function readSingletonSpec(
@@ -73,7 +78,7 @@ function registerClass(operation: string, classId: string, server: RunnableClass
   const known = classes.get(classId);
   if (known !== undefined && known !== server) {
     // Next.js and test runners evaluate modules again without a restart. The newest class is used then.
-    const isReloaded = ['development', 'test'].includes(process.env['NODE_ENV'] ?? '') && !replaced.has(server);
+    const isReloaded = /^(?:development|test)$/i.test(readVariable('NODE_ENV')) && !replaced.has(server);
     if (!isReloaded) throw coordinationError('singleton_class_twice', 'not-applied', { operation, classId });
     replaced.add(known);
   }

@@ -1,10 +1,9 @@
 /** Singletons that always run. Each node keeps a runner that waits for the lock on the name. */
-import { isExit, type Self } from '../../../runtime/index.ts';
+import { Exit, isExit, type Self } from '../../../runtime/index.ts';
 import { innerOf, samePid } from '../../../runtime/internal.ts';
-import { endChild } from '../../../supervisors/supervisor/start-child.ts';
 import { markInternal, sleepInProcess } from '../../servers/processes.ts';
-import { isHandoff, spawnRunner } from './runner.ts';
-import type { SingletonJob } from './spec.ts';
+import { isHandoff, RECALL_MS, spawnRunner } from './runner.ts';
+import { shutdownMsOf, type SingletonJob } from './spec.ts';
 
 const RESTART_MS_MIN = 10;
 const RESTART_MS_MAX = 10_000;
@@ -19,7 +18,11 @@ export async function standBy(self: Self, job: SingletonJob): Promise<void> {
   for (;;) {
     const runner = await spawnRunner(self, job, 'standby');
     const { pid, reason } = await self.receive(isExit());
-    if (!samePid(pid, runner)) await endChild(self, runner, 'infinity');
+    if (!samePid(pid, runner)) {
+      self.exit(runner, Exit.shutdown);
+      // A runner keeps its lock for a callback that does not end. The supervisor does not wait for that.
+      await self.receive(isExit(runner), { timeoutMs: shutdownMsOf(job) + 2 * RECALL_MS, otherwise: null });
+    }
     if (!samePid(pid, runner) || !isHandoff(reason)) self.exit(reason);
   }
 }

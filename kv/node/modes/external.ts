@@ -1,4 +1,5 @@
 /** Postgres and Redis mode: the instances keep no state, and coordinate through servers that they share. */
+import { isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { NodeOptions } from '../../../runtime/index.ts';
 import {
@@ -9,7 +10,8 @@ import {
   machineTag,
   runtimeError,
 } from '../../../runtime/internal.ts';
-import { externalError } from '../../backends/buckets/error-messages.ts';
+import { readPostgres } from '../../backends/postgres/settings.ts';
+import { readRedisUrls } from '../../backends/redis/urls.ts';
 import type { BackendSettings } from '../instances/service.ts';
 import { randomCookie } from '../../storage/cookie-file.ts';
 import { readLeaseMs } from '../coordination.ts';
@@ -37,7 +39,7 @@ export async function planExternal(options: QuorateOptions): Promise<Deployment>
       'up to 100 letters, digits and the characters _ . : -',
       namespace,
     );
-  const external = { backend, namespace, hasCookie: cookie !== undefined };
+  const external = { backend, namespace, hasCookie: cookie !== undefined, hasTls: options.tls !== undefined };
   return {
     node: { ...(await addressOf(options)), cookie: cookie ?? randomCookie() },
     store: { external, leaseMs: readLeaseMs('startQuorate', options.leaseMs ?? LEASE_MS[backend.kind]) },
@@ -47,30 +49,14 @@ export async function planExternal(options: QuorateOptions): Promise<Deployment>
   };
 }
 
-/** The errors do not show the URLs, which may contain passwords. */
-function backendOf({ postgres, redis }: QuorateOptions): BackendSettings {
-  const isUrl = (url: unknown, scheme: RegExp): url is string => typeof url === 'string' && scheme.test(url);
-  if (postgres !== undefined) {
-    if (isUrl(postgres, /^postgres(?:ql)?:\/\//)) return { kind: 'postgres', url: postgres };
-    throw externalError('invalid_backend_url', {
-      argument: 'postgres',
-      expected: 'a URL such as postgres://user:password@host/database',
-    });
-  }
-  if (
-    Array.isArray(redis) &&
-    redis.length > 0 &&
-    redis.every((url) => isUrl(url, /^rediss?:\/\//) && URL.canParse(url))
-  )
-    return { kind: 'redis', urls: [...redis] };
-  throw externalError('invalid_backend_url', {
-    argument: 'redis',
-    expected: 'an array of URLs such as redis://host:6379',
-  });
+export function backendOf({ postgres, redis }: QuorateOptions): BackendSettings {
+  return postgres === undefined
+    ? { kind: 'redis', urls: readRedisUrls(redis) }
+    : { kind: 'postgres', settings: readPostgres(postgres) };
 }
 
 /**
- * Chooses the node's name and listen address. Without `listen`, only instances on this machine can link to the node.
+ * Chooses the node's name and listen address. Without `listen`, only instances on this machine can dial the node.
  */
 async function addressOf({ name, listen }: QuorateOptions): Promise<NodeOptions & { name: string }> {
   if (listen === undefined) {
@@ -82,8 +68,11 @@ async function addressOf({ name, listen }: QuorateOptions): Promise<NodeOptions 
       requires: 'listen',
     });
   }
-  const { host = '0.0.0.0', port } = Object(listen) as NonNullable<typeof listen>;
-  const advertised = WILDCARD_HOSTS.includes(host) ? ownAddress(host === '::' ? 'IPv6' : 'IPv4') : host;
+  const { host: given = '0.0.0.0', port } = Object(listen) as NonNullable<typeof listen>;
+  const isWildcard = WILDCARD_HOSTS.includes(given);
+  const advertised = isWildcard ? ownAddress(given === '::' ? 'IPv6' : 'IPv4') : given;
+  // A machine without an IPv4 address announces an IPv6 address, which 0.0.0.0 does not cover.
+  const host = isWildcard && isIPv6(advertised) ? '::' : given;
   const tag = isLoopback(advertised) ? machineTag() : undefined;
   const named = name ?? (await uniqueName(advertised, port, tag));
   return { name: named, listen: port ? { ...listen, host } : { host } };

@@ -2,21 +2,24 @@
  * The entries of one bucket at a member. They are packed as bytes outside the heap, which saves memory and work for the
  * garbage collector. They are split into shards, so that growing a hash table never blocks the thread for long.
  * Recently used entries are also held as objects, in a write-back cache.
+ *
+ * A table that is listed also has an ordered index of its packed keys. The index is not stored.
  */
+import { sortKeyOf, type SortKey } from '../../order.ts';
 import { sameBallot } from '../../paxos/ballot.ts';
 import { bytesOf, isSettled, type Entries } from '../../paxos/entries.ts';
 import type { Entry, Key, KeyedEntry } from '../../paxos/messages.ts';
-import { packEntry, unpackEntry } from '../entry-fields.ts';
+import { packEntry, unpackEntry, unpackWithValueHead } from '../entry-fields.ts';
+import { PROBE_KEY } from '../storable.ts';
 import { Cursor, type Frozen } from './block.ts';
-import { entriesIn, hashOf, positionOf, POSITIONS_PER_SHARD, SHARDS } from './shards.ts';
-import { TextMap } from './text-map.ts';
+import { KeyIndex } from './key-index.ts';
+import { entriesIn, hashOf, inPositionOrder, POSITIONS_PER_SHARD, SHARDS } from './shards.ts';
+import { textHashOf, TextMap } from './text-map.ts';
 
 /** The cache is direct-mapped. It is large enough that a key is rarely evicted in the middle of an operation. */
 const SLOT_BITS = 12;
 /** The size limit of the cache. Flushing a larger cache would block the thread for too long. */
 const CACHED_BYTES_MAX = 4 * 1024 * 1024;
-/** `from` stops at the end of the shard in which it has reached this size. */
-const PART_BYTES = 1024 * 1024;
 
 interface Cached {
   readonly key: Key;
@@ -36,6 +39,12 @@ export class KeyTable implements Entries {
   readonly #cache: (Cached | null)[] = new Array<null>(2 ** SLOT_BITS).fill(null);
   #cachedCount = 0;
   #cachedBytes = 0;
+  /** The number of cached entries whose key has never been packed, and is therefore not in the index. */
+  #unpackedCount = 0;
+  /** Maps a sort key to the shard of its key and to the key's hash in that shard, which is shorter than the key. */
+  #index: KeyIndex | null = null;
+  /** The number of shards whose keys are all in the index. */
+  #indexedShards = 0;
   #size = 0;
   #bytes = 0;
   #tombstones = 0;
@@ -57,6 +66,11 @@ export class KeyTable implements Entries {
   get tombstones(): number {
     if (this.#held !== null) this.#count(this.#held);
     return this.#tombstones;
+  }
+
+  /** Whether `buildIndex` has finished. */
+  get isIndexed(): boolean {
+    return this.#indexedShards === SHARDS;
   }
 
   has(key: Key): boolean {
@@ -92,25 +106,41 @@ export class KeyTable implements Entries {
     this.#bytes -= held.bytes;
     this.#tombstones -= held.tombstones;
     this.#drop(held);
-    this.#shards[held.hash % SHARDS]?.delete(key);
+    const wasPacked = this.#shards[held.hash % SHARDS]?.delete(key) === true;
+    if (wasPacked && key !== PROBE_KEY) this.#index?.delete(sortKeyOf(key));
     return true;
   }
 
   /**
-   * Yields whole shards from `start` until a limit is reached, and returns the number of the next shard. Each shard is
-   * read when its turn comes.
+   * Builds the index, with one step per key. The table may change between the steps, and keeps the index up to date
+   * from the first step on. If the steps are abandoned, the next call continues the work.
    */
-  *from(start: number, entriesMax: number): Generator<KeyedEntry, number> {
-    let next = start;
-    for (let [count, bytes] = [0, 0]; next < SHARDS && count < entriesMax && bytes < PART_BYTES; next++) {
-      this.#evictAll();
-      for (const one of entriesIn(this.#shards[next]?.freeze() ?? [])) {
-        count += 1;
-        bytes += bytesOf(...one);
-        yield one;
+  *buildIndex(): Generator<void> {
+    this.#index ??= new KeyIndex();
+    for (let at = this.#indexedShards; at < SHARDS; this.#indexedShards = ++at) {
+      const shard = this.#shards[at];
+      if (shard === undefined) continue;
+      for (const cursor = new Cursor(shard.freeze()); cursor.advance(); yield) {
+        const key = cursor.block.key(cursor.at);
+        if (shard.has(key)) this.#addToIndex(key, at);
       }
     }
-    return next;
+  }
+
+  /**
+   * Yields the entries from a sort key on, in key order. Their values may be cut short. The table must be indexed, and
+   * must not be used during the iteration.
+   */
+  *inOrder(start: SortKey): Generator<readonly [sortKey: SortKey, key: Key, entry: Entry]> {
+    this.#packNewKeys();
+    for (const [sortKey, place] of (this.#index as KeyIndex).from(start)) {
+      const shard = this.#shards[place % SHARDS] as TextMap;
+      const keys = shard.keysWithHash(Math.floor(place / SHARDS));
+      const key = (
+        keys.length === 1 ? keys[0] : keys.find((one) => one !== PROBE_KEY && sortKeyOf(one) === sortKey)
+      ) as Key;
+      yield [sortKey, key, this.#cachedOf(key, hashOf(key))?.entry ?? (shard.get(key, unpackWithValueHead) as Entry)];
+    }
   }
 
   /** An entry that changes during the iteration may be yielded in its earlier state. */
@@ -127,20 +157,20 @@ export class KeyTable implements Entries {
 
   /** A cursor over the entries as they are now. It shares its memory with the table, which can keep changing. */
   snapshot(): Cursor {
-    return new Cursor(this.#frozen());
+    return new Cursor(this.frozenShards().flat());
+  }
+
+  /** The entries as they are now, by shard. */
+  frozenShards(): Frozen[][] {
+    this.#evictAll();
+    return this.#shards.map((shard) => shard?.freeze() ?? []);
   }
 
   /** The keys at or after a position, in order. Each shard is read when its turn comes. */
   *keysFrom(start: number): Generator<readonly [position: number, key: Key]> {
     for (let shard = Math.floor(start / POSITIONS_PER_SHARD); shard < SHARDS; shard++) {
       this.#evictAll();
-      const found: (readonly [number, Key])[] = [];
-      for (const cursor = new Cursor(this.#shards[shard]?.freeze() ?? []); cursor.advance();) {
-        const key = cursor.block.key(cursor.at);
-        const position = positionOf(key);
-        if (position >= start) found.push([position, key]);
-      }
-      yield* found.sort((a, b) => a[0] - b[0]);
+      for (const [position, key] of inPositionOrder(this.#shards[shard]?.freeze() ?? [], start)) yield [position, key];
     }
   }
 
@@ -150,12 +180,11 @@ export class KeyTable implements Entries {
   }
 
   [Symbol.iterator](): Iterator<KeyedEntry> {
-    return entriesIn(this.#frozen());
+    return entriesIn(this.frozenShards().flat());
   }
 
-  #frozen(): Frozen[] {
-    this.#evictAll();
-    return this.#shards.flatMap((shard) => shard?.freeze() ?? []);
+  #addToIndex(key: Key, shard: number): void {
+    if (key !== PROBE_KEY) this.#index?.add(sortKeyOf(key), textHashOf(key) * SHARDS + shard);
   }
 
   #cachedOf(key: Key, hash: number): Cached | null {
@@ -213,12 +242,14 @@ export class KeyTable implements Entries {
     if (former !== null) this.#evict(former);
     this.#held = this.#cache[slot] = cached;
     this.#cachedCount += 1;
+    if (cached.packed === null) this.#unpackedCount += 1;
     this.#cachedBytes += cached.bytes;
   }
 
-  #drop({ hash, bytes }: Cached): void {
+  #drop({ hash, bytes, packed }: Cached): void {
     this.#cache[slotOf(hash)] = null;
     this.#cachedCount -= 1;
+    if (packed === null) this.#unpackedCount -= 1;
     this.#cachedBytes -= bytes;
   }
 
@@ -229,6 +260,16 @@ export class KeyTable implements Entries {
     const at = hash % SHARDS;
     const shard = (this.#shards[at] ??= new TextMap(0.6 + (0.2 * at) / SHARDS));
     shard.set(key, packEntry(entry), !isSettled(entry));
+    if (packed === null) this.#addToIndex(key, at);
+  }
+
+  /** The other entries stay in the cache, so that frequent listings do not slow down the keys that are in use. */
+  #packNewKeys(): void {
+    this.#deselect();
+    for (let slot = 0; this.#unpackedCount > 0; slot++) {
+      const cached = this.#cache[slot] as Cached | null;
+      if (cached?.packed === null) this.#evict(cached);
+    }
   }
 
   #evictAll(): void {

@@ -49,15 +49,32 @@ export class TextMap {
   }
 
   get<T>(key: string, read: ReadValue<T>): T | undefined {
-    const slot = this.#find(key, hashOf(key));
+    const slot = this.#find(key, textHashOf(key));
     if (slot < 0) return undefined;
     const address = (this.#slots[slot] as number) - 1;
     return this.#blockAt(address).value(address & WORD_MASK, read);
   }
 
+  has(key: string): boolean {
+    return this.#find(key, textHashOf(key)) >= 0;
+  }
+
+  /** The keys that have this `textHashOf`. There is rarely more than one. */
+  keysWithHash(hash: number): string[] {
+    const keys: string[] = [];
+    const slots = this.#slots;
+    const mask = slots.length - 2;
+    for (let slot = hash & mask; slots[slot] !== FREE; slot = (slot + 2) & mask) {
+      const found = slots[slot] as number;
+      if (slots[slot + 1] === hash && found !== DELETED)
+        keys.push(this.#blockAt(found - 1).key((found - 1) & WORD_MASK));
+    }
+    return keys;
+  }
+
   /** Stores a record. With `isMarked`, `freeze` can find the record without scanning all blocks. */
   set(key: string, value: Written, isMarked = false): void {
-    const hash = hashOf(key);
+    const hash = textHashOf(key);
     const slot = this.#find(key, hash);
     const at = this.#blockWithSpace(Block.wordsFor(key.length, value.position)).add(hash, key, value, isMarked);
     const address = this.#open * BLOCK_WORDS + at;
@@ -73,7 +90,7 @@ export class TextMap {
   }
 
   delete(key: string): boolean {
-    const slot = this.#find(key, hashOf(key));
+    const slot = this.#find(key, textHashOf(key));
     if (slot < 0) return false;
     this.#end((this.#slots[slot] as number) - 1);
     this.#slots[slot] = DELETED;
@@ -178,8 +195,8 @@ export class TextMap {
 let lastText: string | null = null;
 let lastHash = 0;
 
-/** Seeded FNV-1a, followed by the fmix32 step of murmur3 because the low bits select the slot. */
-function hashOf(text: string): number {
+/** Seeded FNV-1a, followed by the fmix32 step of murmur3 because the low bits select the slot. It has 30 bits. */
+export function textHashOf(text: string): number {
   if (text === lastText) return lastHash;
   let hash = seed;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

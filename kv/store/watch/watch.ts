@@ -13,6 +13,7 @@ import {
   currentEnv,
   refuseNextTurn,
   runningScheduler,
+  type Scheduler,
 } from '../../../runtime/internal.ts';
 import { Exit, type Self } from '../../../runtime/index.ts';
 import { createPrefix, type Selector } from '../../selector.ts';
@@ -20,13 +21,14 @@ import { StoreError } from '../../errors.ts';
 import { encodeKey, type Checked } from '../../key.ts';
 import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
+import { capacityOf, READER_BYTES, type Capacity } from '../capacity.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from '../../bucket/learner/subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
 
 /**
  * Watches a key, or with `{ prefix }` all keys with that prefix. The iterator first yields the current values and then
- * every change, in order for each key. If changes may have been missed, it yields a `gap` event and then the current
+ * every write, in order for each key. If changes may have been missed, it yields a `gap` event and then the current
  * values.
  *
  * ```ts
@@ -42,7 +44,8 @@ import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
  * The watch ends on `break` or `return()`, when `signal` aborts, when the calling process exits, or when the bucket
  * stops on this node. It may survive a quick restart of the bucket, so watch again only after it has ended.
  *
- * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`.
+ * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`. Any `next()` can reject with
+ * `overloaded` if the watches of this thread and their unread events take a fifth of the heap.
  */
 export function watch<T = unknown>(
   target: unknown,
@@ -78,7 +81,12 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
 
   next(): Promise<IteratorResult<WatchEvent<T>, undefined>> {
     try {
-      this.#queue ??= this.#start();
+      if (this.#queue === null) {
+        const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : currentScheduler();
+        const capacity = capacityOf(at, 'watches');
+        if (capacity.load >= 1) return capacity.refuse();
+        this.#queue = this.#start(at, capacity);
+      }
     } catch (error) {
       this.#queue = new EventQueue(1);
       this.#queue.end();
@@ -98,12 +106,11 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     return Promise.reject(error as Error);
   }
 
-  #start(): EventQueue<WatchEvent> {
+  #start(at: Scheduler, capacity: Capacity): EventQueue<WatchEvent> {
     const plan = readPlan(this.#selector, this.#options);
     if (!plan.ok) throw new StoreError('invalid_value', 'not-applied', `watch: ${plan.path}: ${plan.message}`);
-    const queue = new EventQueue<WatchEvent>(plan.value.eventsMax);
+    const queue = new EventQueue<WatchEvent>(plan.value.eventsMax, capacity);
     const { signal } = this.#options;
-    const at = this.#at !== null && !hasStopped(this.#at) ? this.#at : currentScheduler();
     const stop = (): void => this.#stop();
     const ends = [signal, this.#caller?.signal].filter((one) => one !== undefined);
     if (ends.some(({ aborted }) => aborted)) {
@@ -111,10 +118,12 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
       return queue;
     }
     const unlisten = ends.map((one) => onAbort(one, stop));
+    capacity.add(READER_BYTES);
     at.spawn(async (self) => {
       this.#process = self;
       self.signal.addEventListener('abort', () => {
         queue.end();
+        capacity.add(-READER_BYTES);
         for (const end of unlisten) end();
       });
       if (queue.isEnded) return;

@@ -10,12 +10,24 @@ import { syncDirectory } from '../../../runtime/internal.ts';
 import type { Env } from '../../../runtime/index.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import type { Key } from '../../paxos/messages.ts';
-import { isBoolean, isName, isString, listOf, object, orNull, type Shape } from '../../servers/shape.ts';
+import {
+  isBoolean,
+  isCount,
+  isName,
+  isString,
+  listOf,
+  object,
+  optional,
+  orNull,
+  type Shape,
+} from '../../servers/shape.ts';
 
 export interface BackupHeader {
   /** When the backup began, in ISO 8601 format. */
   readonly createdAt: string;
   readonly buckets: readonly string[];
+  /** See `Snapshot`. Version 1 has none, and its versions were below the clock. */
+  readonly highestVersion?: number;
 }
 
 /** Keys and values stay encoded, with one character per byte. The file has them in base64. */
@@ -37,7 +49,8 @@ export interface Backup extends BackupHeader {
   close(): Promise<void>;
 }
 
-const VERSION = 1;
+/** The number keeps release 0.1.0 from restoring actor records that it cannot read. */
+const VERSION = 2;
 const SIGNATURE = /^\{"format":"quorate-backup","version":(\d+),/;
 const CHUNK_BYTES = 64 * 1024;
 
@@ -45,7 +58,7 @@ const lineOf = (value: object): string => `${JSON.stringify(value)}\n`;
 const trailerOf = (sha256: string): string => lineOf({ sha256 });
 const TRAILER_BYTES = trailerOf('0'.repeat(64)).length;
 
-const isHeader = object({ createdAt: isString, buckets: listOf(isName) });
+const isHeader = object({ createdAt: isString, buckets: listOf(isName), highestVersion: optional(isCount) });
 const isEntry = object({
   bucket: isName,
   key: isString,
@@ -104,14 +117,14 @@ export async function openBackup(path: string): Promise<Backup> {
     };
     const { value: firstLines = [] } = await readLines(file, 0, end).next();
     const [headerLine = ''] = firstLines;
-    const { createdAt, buckets } = parse<BackupHeader>(headerLine, isHeader);
+    const { createdAt, buckets, highestVersion = 0 } = parse<BackupHeader>(headerLine, isHeader);
     const batches = async function* (): AsyncGenerator<BackupEntry[]> {
       for await (const lines of readLines(file, Buffer.byteLength(headerLine) + 1, end))
         yield lines.map((line) => recode(parse(line, isEntry), 'base64', 'latin1'));
     };
     let keyCount = 0;
     for await (const batch of batches()) keyCount += batch.length;
-    return { createdAt, buckets, checksum, keyCount, batches, close: () => file.close() };
+    return { createdAt, buckets, highestVersion, checksum, keyCount, batches, close: () => file.close() };
   } catch (error) {
     await file.close();
     throw error;
@@ -122,7 +135,8 @@ export async function openBackup(path: string): Promise<Backup> {
 async function verify(file: FileHandle, path: string): Promise<{ checksum: string; end: number }> {
   const version = SIGNATURE.exec(String(await readAt(file, 0, 64)))?.[1];
   if (version === undefined) throw nodeError('not_a_backup', { path });
-  if (Number(version) !== VERSION) throw nodeError('backup_version', { path, received: version, limit: VERSION });
+  if (Number(version) < 1 || Number(version) > VERSION)
+    throw nodeError('backup_version', { path, received: version, limit: VERSION });
   const end = Math.max(0, (await file.stat()).size - TRAILER_BYTES);
   const hash = createHash('sha256');
   for await (const chunk of readChunks(file, 0, end)) hash.update(chunk);

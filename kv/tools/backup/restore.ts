@@ -1,22 +1,25 @@
 /**
- * Writes a backup to an empty cluster. Every write is conditional, so a restore never overwrites a key and can be
+ * Writes a backup to an empty store. Every write is conditional, so a restore never overwrites a key and can be
  * repeated after an interruption.
  */
 import { termToText } from '../../../runtime/internal.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
-import { actorPrefix, nextDueMs, type StoredActor } from '../../actors/record.ts';
-import { wakeupPrefix } from '../../actors/wakeups.ts';
+import { ACTOR_PREFIX, actorIn, nextDueMs, type StoredActor } from '../../actors/record.ts';
+import { MAIL, WAKEUP_PREFIX } from '../../actors/addresses.ts';
+import { prefixOf } from '../../backends/registers.ts';
+import { liveCell } from '../../bucket/operations/lifetime.ts';
+import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
+import { RESTORE_MARKER } from '../../restore-marker.ts';
 import { StoreError } from '../../errors.ts';
-import { decodeValue } from '../../key.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
 import { plainStyle, type Done } from '../../bucket/operations/results.ts';
 import { runRequest } from '../../bucket/operations/run-request.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
-import { newestChange } from '../../paxos/change.ts';
-import type { Cell, Lifetime } from '../../paxos/messages.ts';
+import { newestChange, versionOf } from '../../paxos/change.ts';
+import type { Cell, Key, Lifetime } from '../../paxos/messages.ts';
 import type { Backup, BackupEntry } from './file.ts';
-import { readBucket, readCell, RESTORE_MARKER, retrying, TIMEOUT_MS } from './read-store.ts';
+import { entriesOf, type ArchivedStore } from './snapshot.ts';
 
 /**
  * What became of a key. `expired`: its time has passed, or its parent key is gone. `conflicting`: the cluster has
@@ -25,49 +28,86 @@ import { readBucket, readCell, RESTORE_MARKER, retrying, TIMEOUT_MS } from './re
 type Result = 'restored' | 'expired' | 'conflicting';
 export type RestoreCounts = Record<Result, number>;
 
+export interface RestoreTarget {
+  readonly store: ArchivedStore;
+  /** The buckets that can be written. */
+  readonly buckets: readonly string[];
+  readonly signal: AbortSignal;
+  /** Gets the number of keys that are done. */
+  onProgress(keyCount: number): void;
+}
+
+/** How long one operation may take. It covers a restart of a member or a change of membership. */
+const TIMEOUT_MS = 30_000;
+/** Versions follow the clock in microseconds, and Postgres sets them up to this far ahead of it. */
+const VERSION_MARGIN_MS = 60_000;
+const MAIL_PREFIX = prefixOf(MAIL);
+
 const asOutcome = plainStyle((outcome) => outcome);
 
-/**
- * Writes the keys of a backup to the cluster. `buckets` are the buckets that the cluster runs. `onProgress` gets the
- * number of keys that are done.
- */
-export async function restoreBackup(
-  backup: Backup,
-  buckets: readonly string[],
-  signal: AbortSignal,
-  onProgress: (keyCount: number) => void,
-): Promise<RestoreCounts> {
+export async function restoreBackup(backup: Backup, target: RestoreTarget): Promise<RestoreCounts> {
+  const { store, buckets, signal } = target;
   const missing = backup.buckets.filter((bucket) => !buckets.includes(bucket));
   if (missing.length > 0) throw nodeError('restore_bucket_missing', { bucket: missing });
-  const marker = await markCluster(backup, buckets, signal);
+  const marker = await markStore(backup, target);
+  const nowMs = await store.raiseVersions(buckets, versionAbove(backup));
+  const isExpired = ({ until }: BackupEntry): boolean => until !== null && until <= nowMs;
   const counts = { restored: 0, expired: 0, conflicting: 0 };
   const count = (result: Result): void => {
     counts[result] += 1;
-    onProgress(counts.restored + counts.expired + counts.conflicting);
+    target.onProgress(counts.restored + counts.expired + counts.conflicting);
   };
+  let [hasChildren, hasActors] = [false, false];
   await forEachEntry(backup, async (entry) => {
-    if (entry.parent !== null) return;
-    count(await create(entry, null, signal));
-    if (entry.key.startsWith(actorPrefix())) await createWakeup(entry, signal);
+    hasChildren ||= entry.parent !== null;
+    hasActors ||= isIn(entry, ACTOR_PREFIX) || isIn(entry, MAIL_PREFIX);
+    if (entry.parent === null && !isIn(entry, MAIL_PREFIX))
+      count(isExpired(entry) ? 'expired' : await create(entry, null, signal));
   });
+  if (hasChildren) await restoreChildren(backup, count, isExpired, signal);
+  // Messages and wake-ups come last. Otherwise a host could wake an actor, whose empty head would block the restored
+  // one.
+  if (hasActors)
+    await forEachEntry(backup, async (entry) => {
+      if (isIn(entry, MAIL_PREFIX)) count(await create(entry, null, signal));
+      else if (isIn(entry, ACTOR_PREFIX)) await createWakeup(entry, signal);
+    });
+  const version = versionOf(await readCell(marker.bucket, marker.key, signal));
+  await write(marker.bucket, { kind: 'swap', key: marker.key, version, value: null, timeoutMs: TIMEOUT_MS }, signal);
+  return counts;
+}
+
+/** The store of the backup may have continued to issue fencing tokens until now. */
+function versionAbove({ createdAt, highestVersion = 0 }: Backup): number {
+  const nowMs = currentScheduler().env.systemTime();
+  const sinceMs = Math.max(0, nowMs - Date.parse(createdAt));
+  return Math.ceil(Math.max(1000 * nowMs, highestVersion + 1000 * sinceMs)) + 1000 * VERSION_MARGIN_MS;
+}
+
+const isIn = ({ bucket, key }: BackupEntry, prefix: Key): boolean => bucket === LOCK_BUCKET && key.startsWith(prefix);
+
+async function restoreChildren(
+  backup: Backup,
+  count: (result: Result) => void,
+  isExpired: (entry: BackupEntry) => boolean,
+  signal: AbortSignal,
+): Promise<void> {
   // A child can precede its parent in the file, so each pass creates at least one more generation.
   for (let hasCreated = true; hasCreated;) {
     hasCreated = false;
     await forEachEntry(backup, async (entry) => {
-      if (entry.parent !== null && (await createChild(entry, signal))) hasCreated = true;
+      if (entry.parent !== null && !isExpired(entry) && (await createChild(entry, signal))) hasCreated = true;
     });
   }
   await forEachEntry(backup, async (entry) => {
     if (entry.parent !== null) count(await bindChild(entry, signal));
   });
-  await write(marker.bucket, { ...requestFor(marker, null), kind: 'write', value: null, expected: 'any' }, signal);
-  return counts;
 }
 
-/** Refuses a cluster that has data, unless the data comes from an incomplete restore of the same file. */
-async function markCluster(backup: Backup, buckets: readonly string[], signal: AbortSignal): Promise<BackupEntry> {
+/** Refuses a store that has data, unless the data comes from an incomplete restore of the same file. */
+async function markStore(backup: Backup, { store, buckets, signal }: RestoreTarget): Promise<BackupEntry> {
   const marker: BackupEntry = {
-    bucket: backup.buckets[0] ?? DEFAULT_BUCKET,
+    bucket: buckets.includes(LOCK_BUCKET) ? LOCK_BUCKET : DEFAULT_BUCKET,
     key: RESTORE_MARKER,
     value: termToText(backup.checksum),
     writeOnce: false,
@@ -75,9 +115,11 @@ async function markCluster(backup: Backup, buckets: readonly string[], signal: A
     parent: null,
   };
   if ((await readCell(marker.bucket, marker.key, signal)) === null)
-    for (const bucket of buckets)
-      for await (const entries of readBucket(bucket, signal))
-        if (entries.length > 0) throw nodeError('restore_not_empty', { bucket });
+    await store.withSnapshot(async (snapshot) => {
+      for (const bucket of snapshot.buckets)
+        for await (const [entries] of entriesOf(snapshot, bucket))
+          if (entries.length > 0) throw nodeError('restore_not_empty', { bucket });
+    });
   if ((await create(marker, null, signal)) === 'conflicting') throw nodeError('restore_of_other_file', {});
   return marker;
 }
@@ -88,25 +130,26 @@ async function forEachEntry(backup: Backup, visit: (entry: BackupEntry) => Promi
 
 /** Creates the key unless it exists. */
 async function create(entry: BackupEntry, parent: Cell | null, signal: AbortSignal): Promise<Result> {
-  if (entry.until !== null && entry.until <= currentScheduler().env.systemTime()) return 'expired';
+  const { bucket, key, value, writeOnce } = entry;
+  if (bucket === LOCK_BUCKET) {
+    const swapped = await write(bucket, { kind: 'swap', key, version: 0, value, timeoutMs: TIMEOUT_MS }, signal);
+    return swapped.kind === 'applied' || swapped.result !== 0 || matches(swapped.cell, entry)
+      ? 'restored'
+      : 'conflicting';
+  }
   const request = requestFor(entry, parent);
   const outcome = await write(
-    entry.bucket,
-    entry.writeOnce ? { ...request, kind: 'put' } : { ...request, kind: 'write', expected: 'absent' },
+    bucket,
+    writeOnce ? { ...request, kind: 'put' } : { ...request, kind: 'write', expected: 'absent' },
     signal,
   );
   return outcome.kind === 'applied' || matches(outcome.cell, entry) ? 'restored' : 'conflicting';
 }
 
-/**
- * Creates the wake-up register of an actor that has been restored. A copy of the old register would not do:
- *
- * - The backup reads the actor, its timer runs, and the register is deleted. The restored timer would never run.
- * - The register is restored first, and a host wakes the actor. Its empty record would block the restored one.
- */
+/** Wakes a restored actor once, if anything is pending. It then creates the wake-up that it needs. */
 async function createWakeup(actor: BackupEntry, signal: AbortSignal): Promise<void> {
-  const dueMs = nextDueMs(decodeValue(actor.value) as StoredActor);
-  const key = wakeupPrefix() + actor.key.slice(actorPrefix().length);
+  const dueMs = nextDueMs(actorIn({ bytes: actor.value }) as StoredActor);
+  const key = WAKEUP_PREFIX + actor.key.slice(ACTOR_PREFIX.length);
   if (dueMs !== Infinity) await create({ ...actor, key, value: termToText(dueMs) }, null, signal);
 }
 
@@ -133,6 +176,11 @@ async function bindChild(entry: BackupEntry, signal: AbortSignal): Promise<Resul
   return parent === null ? 'expired' : 'restored';
 }
 
+/** Resolves to null if the key does not exist. */
+function readCell(bucket: string, key: Key, signal: AbortSignal): Promise<Cell | null> {
+  return runRequest(bucket, { kind: 'get', key, timeoutMs: TIMEOUT_MS }, { noQuorum: 'retry', signal }, liveCell);
+}
+
 async function readParent({ bucket, parent }: BackupEntry, signal: AbortSignal): Promise<Cell | null> {
   return parent === null ? null : readCell(bucket, parent, signal);
 }
@@ -152,7 +200,7 @@ function requestFor({ key, value, until, parent }: BackupEntry, parentCell: Cell
 }
 
 function write(bucket: string, request: OperationRequest, signal: AbortSignal): Promise<Done> {
-  return retryWhileUnknown(() => runRequest(bucket, request, retrying(signal), asOutcome));
+  return retryWhileUnknown(() => runRequest(bucket, request, { noQuorum: 'retry', signal }, asOutcome));
 }
 
 /**

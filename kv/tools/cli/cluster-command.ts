@@ -1,17 +1,29 @@
 /** The commands that call the cluster service of a running node: `status`, `resize`, `replace` and `force-reset`. */
 import { realEnv } from '../../../runtime/internal.ts';
+import { refusal } from '../../membership/error-messages.ts';
+import { backendOf } from '../../node/modes/external.ts';
 import type { ClusterRequest } from '../../membership/state.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
+import { askInstances } from './ask-instances.ts';
 import { atAnyMember, sendRequest, findPartitions, connectToCluster, statusAt, type Connection } from './connection.ts';
 import type { ClusterCommand, ReplaceCommand } from './commands.ts';
-import { EXIT_CODES } from './exit-codes.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { runInstancesCommand } from './instances-command.ts';
 import { printJson, printLines, printNotice } from './print.ts';
 import { describeStatus } from './status-text.ts';
+import { externalOptionsOf, stoppedDirectoryOf } from './target.ts';
 
 const FORCE_MS = 10_000;
 const POLL_MS = 2000;
 
 export async function runClusterCommand(command: ClusterCommand): Promise<number> {
+  const external = externalOptionsOf(command);
+  if (external !== null && command.command === 'status') return runInstancesCommand(command);
+  if (external !== null)
+    throw new CommandError('usage', refusal('no_voters', { backend: backendOf(external).kind }).message);
+  const stopped = await stoppedDirectoryOf(command, false);
+  if (stopped !== null)
+    throw new CommandError('unreachable', `No running node answers, because no instance uses ${stopped}.`);
   const connection = await connectToCluster(command);
   try {
     const asked = requestOf(command);
@@ -20,13 +32,21 @@ export async function runClusterCommand(command: ClusterCommand): Promise<number
       ? statusAt(connection)
       : changeMembership(connection, asked.request, asked.timeoutMs));
     if (command.json) printJson(status);
-    else printLines(describeStatus(status, asked === null ? await findPartitions(connection, status) : []));
+    else printLines(describeStatus(status, asked === null ? await findWarnings(connection, status) : []));
+    if (command.command === 'resize' && status.clusterSize < command.clusterSize)
+      printNotice(`The cluster grows to ${command.clusterSize} voters as you start the new nodes.`);
     if (command.command === 'force-reset' && !command.json)
       printLines([`The cluster size is now ${status.clusterSize}. To grow it again, run quorate resize N.`]);
     return EXIT_CODES.ok.code;
   } finally {
     await connection.stop();
   }
+}
+
+/** Resolves to the problems that the cluster's status lacks: broken connections, and those of the asked node itself. */
+async function findWarnings(connection: Connection, status: ClusterStatus): Promise<string[]> {
+  const asked = status.waits.length === 0 ? await askInstances(connection.node.scheduler, [connection.name]) : [];
+  return [...(await findPartitions(connection, status)), ...asked.flatMap(({ answer }) => answer?.waits ?? [])];
 }
 
 /** Sends a membership request, and resolves to the status after the change. */

@@ -35,7 +35,7 @@ export interface ResetCommand {
   readonly dataDir: string | undefined;
 }
 
-/** The options that select the running node to contact. */
+/** The options that select the store, or the running node to contact. */
 export interface TargetNode {
   /** The node's port. If undefined, EPMD is asked. */
   readonly port: number | undefined;
@@ -46,6 +46,10 @@ export interface TargetNode {
   readonly cookie: string | undefined;
   readonly cookieFile: string | undefined;
   readonly dataDir: string | undefined;
+  readonly isLocal: boolean;
+  readonly postgres: string | undefined;
+  readonly redis: string | undefined;
+  readonly namespace: string | undefined;
 }
 
 interface TargetWithOutput extends TargetNode {
@@ -124,6 +128,22 @@ export interface BackupCommand extends TargetWithOutput {
   readonly skipsStopped: boolean;
 }
 
+export interface DoctorCommand extends TargetWithOutput {
+  readonly command: 'doctor';
+}
+
+/** A command on the data of the store. options.ts has checked the number of its arguments. */
+export interface DataCommand extends TargetWithOutput {
+  readonly command: 'keys' | 'actors' | 'parked';
+  readonly action: string;
+  readonly args: readonly string[];
+  readonly bucket: string | undefined;
+  readonly after: string | undefined;
+  readonly limit: number;
+  readonly ttlMs: number | undefined;
+  readonly etag: string | undefined;
+}
+
 export type ClusterCommand = StatusCommand | ResizeCommand | ReplaceCommand | ForceResetCommand;
 
 export type Command =
@@ -136,4 +156,6 @@ export type Command =
   | SchedulesCommand
   | ObserveCommand
   | BackupCommand
+  | DataCommand
+  | DoctorCommand
   | { readonly command: 'help' | 'version' };

@@ -20,8 +20,9 @@ import { ClusterServer } from '../../membership/cluster-server.ts';
 import { peerName } from '../../membership/peer-names.ts';
 import type { ClusterRequest } from '../../membership/state.ts';
 import { membersIn, type ClusterStatus } from '../../membership/status.ts';
+import { localDirectory } from '../../node/modes/local-directory.ts';
 import { readPeers } from '../../node/modes/peers.ts';
-import { peersOf, readVariable, tlsOf } from '../../node/settings.ts';
+import { readSetting, tlsOf } from '../../node/settings.ts';
 import { CLUSTER } from '../../servers/casts.ts';
 import { listNames } from '../../membership/list-names.ts';
 import { randomId } from '../../random-id.ts';
@@ -47,23 +48,19 @@ export interface Connection {
   stop(): Promise<void>;
 }
 
-/**
- * Rejects with `usage` in Postgres or Redis mode, with `state` if no cookie is found, or with `wrongCookie` or
- * `unreachable`.
- */
+/** Rejects with `state` if no cookie is found, or with `wrongCookie` or `unreachable`. */
 export async function connectToCluster(target: TargetNode): Promise<Connection> {
-  refuseExternalModes(target);
   const dataDir = await targetDirectory(target);
   // The directory is resolved lazily, because a user without a home directory can still pass the name and the cookie.
-  const localDirectory = (): string => dataDirectory(dataDir);
-  const cookie = givenCookie(target) ?? (await readCookieIn(localDirectory()));
+  const directoryOfNodes = (): string => dataDirectory(dataDir);
+  const cookie = givenCookie(target) ?? (await readCookieIn(directoryOfNodes()));
   const names = await targetNames(target, dataDir);
   if (cookie === null) {
     if (names.length === 0) throw unreachable(names);
     const remedy = "Pass the cluster's cookie with QUORATE_COOKIE or --cookie-file, or its directory with --data-dir.";
     throw new CommandError(
       'state',
-      `Cannot connect to ${names.join(', ')}: no cookie in ${localDirectory()}. ${remedy}`,
+      `Cannot connect to ${names.join(', ')}: no cookie in ${directoryOfNodes()}. ${remedy}`,
     );
   }
   const directory = createEpmd({ embedded: false }, realEnv, tcpTransport, HOST);
@@ -103,22 +100,10 @@ export async function connectToCluster(target: TargetNode): Promise<Connection> 
   }
 }
 
-/** The command would otherwise look for a local cluster, whose locks do not exclude those of the application. */
-function refuseExternalModes({ name, peers, dataDir }: TargetNode): void {
-  if ((name ?? peers ?? dataDir) !== undefined) return;
-  const variable = ['QUORATE_POSTGRES', 'QUORATE_REDIS'].find((key) => readVariable(key, process.env) !== null);
-  if (variable === undefined) return;
-  const remedy = 'For the dashboard, call quorate.observe() in the application.';
-  throw new CommandError(
-    'usage',
-    `${variable} is set, but this command does not support Postgres or Redis mode. ${remedy}`,
-  );
-}
-
 /** A named directory never falls back to the default one, whose nodes may belong to another cluster. */
-async function targetDirectory({ name, dataDir }: TargetNode): Promise<string | undefined> {
-  const named = dataDir ?? readVariable('QUORATE_DATA_DIR', process.env);
-  if (named !== null) return named;
+async function targetDirectory({ name, dataDir, isLocal }: TargetNode): Promise<string | undefined> {
+  const named = dataDir ?? readSetting('dataDir') ?? null;
+  if (named !== null || isLocal) return named ?? localDirectory(null);
   // Only a name that contains a port can be that of a process in local mode.
   return name === undefined || addressInName(name) !== null ? findApplicationDirectory() : undefined;
 }
@@ -127,20 +112,19 @@ async function targetNames(target: TargetNode, directory: string | undefined): P
   const named = await namedNodes(target);
   if (named !== null) return named;
   const names = await nodesIn(dataDirectory(directory));
-  const fromVariable = target.dataDir === undefined ? readVariable('QUORATE_DATA_DIR', process.env) : null;
+  const fromVariable = target.dataDir === undefined ? (readSetting('dataDir') ?? null) : null;
   if (fromVariable === null || names.length > 0) return names;
   throw unreachable(names, `QUORATE_DATA_DIR is ${fromVariable}. Correct or unset it, or pass --name.`);
 }
 
 /** Returns the nodes given in the arguments or else in the environment, or null if there are none. */
-async function namedNodes({ name, peers, port, dataDir }: TargetNode): Promise<string[] | null> {
-  const variable = (key: string): string | null =>
-    (name ?? peers ?? dataDir) === undefined ? readVariable(key, process.env) : null;
-  const named = name ?? variable('QUORATE_NAME');
-  if (named !== null) return [peerName(named) ?? named];
-  const text = variable('QUORATE_PEERS');
-  if (peers === undefined && text === null) return null;
-  const found = readPeers({ peers: peers ?? peersOf(text ?? ''), listen: { port: port ?? 0 } });
+async function namedNodes({ name, peers, port, dataDir, isLocal }: TargetNode): Promise<string[] | null> {
+  const hasArguments = (name ?? peers ?? dataDir) !== undefined || isLocal;
+  const named = hasArguments ? name : readSetting('name');
+  if (named !== undefined) return [peerName(named) ?? named];
+  const listed = hasArguments ? peers : readSetting('peers');
+  if (listed === undefined) return null;
+  const found = readPeers({ peers: listed, listen: { port: port ?? 0 } });
   if (typeof found !== 'function') return [...found];
   try {
     return [...(await found())];
@@ -192,7 +176,10 @@ function unreachable(
   return new CommandError('unreachable', `No running node answers (${tried}). ${remedy}`);
 }
 
-export function statusAt({ node, name }: Connection, timeoutMs: number = STATUS_MS): Promise<ClusterStatus> {
+export function statusAt(
+  { node, name }: Pick<Connection, 'node' | 'name'>,
+  timeoutMs: number = STATUS_MS,
+): Promise<ClusterStatus> {
   return explainFailure(name, () =>
     runProcess(node.scheduler, (self) => ClusterServer.call(serverAt(name), { kind: 'status' }, { self, timeoutMs })),
   );

@@ -1,7 +1,9 @@
 /** The cookie of a command. It is best passed in a file or the environment, because all users can read arguments. */
-import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
+import { unwrap } from '../../../runtime/environment.ts';
+import { QuorateError } from '../../../runtime/index.ts';
 import { showFileError, showPath } from '../../../runtime/internal.ts';
-import { readVariable } from '../../node/settings.ts';
+import { readCookieFile } from '../../node/setting-files.ts';
+import { readSetting } from '../../node/settings.ts';
 import { CommandError } from './exit-codes.ts';
 
 interface GivenCookie {
@@ -10,41 +12,26 @@ interface GivenCookie {
 }
 
 /** Returns the cookie from the arguments or else from the environment, or null if there is none. */
-export function givenCookie(given: GivenCookie, environment: NodeJS.ProcessEnv = process.env): string | null {
-  if (given.cookie !== undefined) return given.cookie;
-  if (given.cookieFile !== undefined) return readGivenFile(given.cookieFile);
+export function givenCookie(given: GivenCookie, environment?: NodeJS.ProcessEnv): string | null {
+  if (given.cookie !== undefined) return unwrap(given.cookie);
+  if (given.cookieFile !== undefined) return unwrap(readGivenFile(given.cookieFile));
   try {
-    return readVariable('QUORATE_COOKIE', environment);
+    return readSetting('cookie', environment) ?? null;
   } catch (error) {
-    const isFromFile = (environment['QUORATE_COOKIE'] ?? '') === '';
-    throw isFromFile ? new CommandError('state', (error as Error).message, error) : error;
+    const isFromFile = error instanceof QuorateError && error.details['condition'] === 'variable_file_unusable';
+    throw isFromFile ? new CommandError('state', error.message, error) : error;
   }
 }
 
-/** The file may be a pipe, a link or readable by others, as mounted secrets are. It must not be writable by others. */
 function readGivenFile(file: string): string {
-  let text: string;
   try {
-    const handle = openSync(file, 'r');
-    try {
-      if (process.platform !== 'win32' && (fstatSync(handle).mode & 0o022) !== 0)
-        throw new CommandError('state', `The cookie file ${file} is writable by other users. Run chmod go-w on it.`);
-      text = readFileSync(handle, 'utf8').trim();
-    } finally {
-      closeSync(handle);
-    }
+    return readCookieFile(file);
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    const why = showFileError(error, file);
     throw new CommandError(
       'state',
-      `Cannot read the cookie file ${showPath(file)} (${showFileError(error, file)}). Check --cookie-file.`,
+      `Cannot read the cookie file ${showPath(file)} (${why}). Check --cookie-file.`,
       error,
     );
   }
-  // A power loss can leave a file of zeros.
-  if (/[^\0]/.test(text)) return text;
-  throw new CommandError(
-    'state',
-    `The cookie file ${file} is empty. Write the cluster's cookie to it, or pass another --cookie-file.`,
-  );
 }

@@ -45,8 +45,14 @@ export async function openDataDirectory(directory: string): Promise<void> {
 
 /** The nodes that use the directory or one of its subdirectories. */
 export async function nodesIn(directory: string): Promise<string[]> {
-  const below = subdirectories(directory).map(async ({ node, path }) => node ?? nodeIn(path));
-  return (await Promise.all([nodeIn(directory), ...below])).filter((name) => name !== null);
+  const below = subdirectories(directory).map(async ({ node, path }) => node ?? nodeUsing(path));
+  return (await Promise.all([nodeUsing(directory), ...below])).filter((name) => name !== null);
+}
+
+/** A copy of a directory names the node that runs on the original. */
+async function nodeUsing(path: string): Promise<string | null> {
+  const contents = await inspectDataDirectory(path).catch(() => null);
+  return contents?.isRelocated === false ? contents.node : null;
 }
 
 /** A directory that cannot be read, such as lost+found, must not keep a command from finding the other nodes. */

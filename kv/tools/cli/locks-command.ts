@@ -3,10 +3,9 @@ import { hasCode } from '../../../runtime/index.ts';
 import { describeValue, realEnv, sleep } from '../../../runtime/internal.ts';
 import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { listLocks, forceRelease, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
-import { StoreError } from '../../errors.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { startGuest } from './guest.ts';
+import { withGuest } from './guest.ts';
 import { printJson, printLines, printNotice } from './print.ts';
 
 interface Row extends LockStatus {
@@ -28,17 +27,10 @@ function printRows({ command, json }: ListCommand, rows: readonly Row[]): void {
   else printLines(rows.flatMap(describeRow));
 }
 
-async function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
-  const guest = await startGuest({ ...command, leaseMs });
-  try {
-    const locks = await listLocks(KINDS[command.command]);
-    return await use(locks.map((lock) => ({ ...lock, name: nameOf(lock.key) })));
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    throw new CommandError('unreachable', error.message, error);
-  } finally {
-    await guest.stop();
-  }
+function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
+  return withGuest({ ...command, leaseMs }, async () =>
+    use((await listLocks(KINDS[command.command])).map((lock) => ({ ...lock, name: nameOf(lock.key) }))),
+  );
 }
 
 function nameOf(key: unknown): string {

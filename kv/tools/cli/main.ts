@@ -17,6 +17,9 @@ import { printNotice } from './print.ts';
 import type { Command } from './commands.ts';
 import { runClusterCommand } from './cluster-command.ts';
 import { runBackupCommand } from './backup-command.ts';
+import { runActorsCommand } from './actors-command.ts';
+import { runDoctorCommand } from './doctor-command.ts';
+import { runKeysCommand } from './keys-command.ts';
 import { runObserveCommand } from './observe-command.ts';
 import { runLockCommand } from './lock-command.ts';
 import { runListCommand } from './locks-command.ts';
@@ -51,6 +54,13 @@ function run(command: Command): number | Promise<number> {
     case 'backup':
     case 'restore':
       return runBackupCommand(command);
+    case 'keys':
+      return runKeysCommand(command);
+    case 'actors':
+    case 'parked':
+      return runActorsCommand(command);
+    case 'doctor':
+      return runDoctorCommand(command);
     case 'observe':
       return runObserveCommand(command);
     case 'node':

@@ -1,240 +1,31 @@
-/**
- * The options of all commands. One table drives parsing, validation and the help text. Arguments are validated before
- * anything is started.
- */
+/** Parses and validates the arguments, before anything is started. */
 import { parseArgs } from 'node:util';
-import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/lease.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { peerName } from '../../membership/peer-names.ts';
-import { readPeers } from '../../node/modes/peers.ts';
-import { peersOf } from '../../node/settings.ts';
 import { VOTERS_MAX } from '../../paxos/quorum.ts';
 import type {
   ClusterCommand,
-  TargetNode,
   Command,
+  DataCommand,
   ListCommand,
   LockCommand,
   NodeCommand,
   SchedulesCommand,
-  ServeAddress,
+  TargetNode,
 } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-
-const NODE_NAME = /^[\w.-]+@(?:[\w.-]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i;
-
-/** Parses `PORT` or `HOST:PORT`, with an IPv6 address in brackets. Returns null for anything else. */
-function readServe(value: string): ServeAddress | null {
-  const [, bracketed, plain, port] = /^(?:(?:\[([\da-f:]+)\]|([\w.-]+)):)?(\d{1,5})$/i.exec(value) ?? [];
-  if (port === undefined || Number(port) > 65_535) return null;
-  const host = bracketed ?? plain;
-  return { port: Number(port), ...(host === undefined ? {} : { host }) };
-}
-
-/** Returns a validator for integers in an inclusive range. */
-function integerBetween(least: number, most: number): (value: string) => string | undefined {
-  return (value) => {
-    const fits = /^\d{1,9}$/.test(value) && Number(value) >= least && Number(value) <= most;
-    return fits ? undefined : `must be an integer from ${least} to ${most}`;
-  };
-}
-
-const nonEmptyPath = (value: string): string | undefined => (value === '' ? 'must be a path' : undefined);
-
-const nodeName = (value: string): string | undefined =>
-  NODE_NAME.test(value) ? undefined : 'must be a node name like n1@127.0.0.1';
-
-const nodeOrAddress = (value: string): string | undefined =>
-  peerName(value) === null ? 'must be a node name like n1@127.0.0.1, or HOST:PORT' : undefined;
-
-function peerList(value: string): string | undefined {
-  try {
-    return void readPeers({ peers: peersOf(value) });
-  } catch {
-    return 'must be addresses or node names separated by commas, dns:NAME[:PORT] or srv:NAME';
-  }
-}
-
-const nodeNames = (value: string): string | undefined => value.split(',').map(nodeName).find(Boolean);
-
-export const COMMANDS = [
-  'tour',
-  'node',
-  'lock',
-  'locks',
-  'singletons',
-  'schedules',
-  'observe',
-  'reset',
-  'status',
-  'resize',
-  'replace',
-  'force-reset',
-  'backup',
-  'restore',
-] as const;
-type CommandName = (typeof COMMANDS)[number];
-
-const LIST: readonly CommandName[] = ['locks', 'singletons'];
-const WITH_JSON: readonly CommandName[] = [
-  ...LIST,
-  'schedules',
-  'observe',
-  'status',
-  'resize',
-  'replace',
-  'force-reset',
-  'backup',
-  'restore',
-];
-const CLIENT_COMMANDS: readonly CommandName[] = ['lock', ...WITH_JSON];
-
-export interface OptionRow {
-  readonly name: string;
-  /** The placeholder for its value in the help text. An option without it is a flag. */
-  readonly value?: string;
-  readonly help: string;
-  readonly commands: readonly CommandName[];
-  /** Returns a description of the problem, or undefined if the value is valid. */
-  readonly check?: (value: string) => string | undefined;
-}
-
-const NODE_NUMBER_MAX = 999;
-
-export const OPTIONS: readonly OptionRow[] = [
-  { name: 'repl', help: 'open a REPL (the default on a terminal)', commands: ['tour', 'node'] },
-  { name: 'no-repl', help: 'do not open a REPL; a node then runs until it is stopped', commands: ['tour', 'node'] },
-  { name: 'eval', value: 'CODE', help: 'run CODE, print its result and stop the node', commands: ['node'] },
-  {
-    name: 'name',
-    value: 'NAME',
-    help: 'name or HOST:PORT of the node to start or contact (default: a local node)',
-    commands: ['node', ...CLIENT_COMMANDS],
-    check: nodeOrAddress,
-  },
-  {
-    name: 'cookie',
-    value: 'TEXT',
-    help: 'shared secret of the cluster (default: generated at the first start)',
-    commands: ['node', ...CLIENT_COMMANDS],
-    check: (value) => (value === '' ? 'must be a non-empty string' : undefined),
-  },
-  {
-    name: 'cookie-file',
-    value: 'FILE',
-    help: 'file with the cookie; or set QUORATE_COOKIE or QUORATE_COOKIE_FILE',
-    commands: ['node', ...CLIENT_COMMANDS],
-    check: nonEmptyPath,
-  },
-  {
-    name: 'cluster-size',
-    value: 'N',
-    help: 'number of voters (default: 3)',
-    commands: ['node'],
-    check: integerBetween(1, VOTERS_MAX),
-  },
-  {
-    name: 'peers',
-    value: 'LIST',
-    help: 'HOST:PORT,..., dns:NAME or srv:NAME (default: n1 to n<cluster size>)',
-    commands: ['node', ...CLIENT_COMMANDS],
-    check: peerList,
-  },
-  {
-    name: 'listen',
-    value: 'HOST',
-    help: 'address to listen on, such as 0.0.0.0 (default: the host in the node name)',
-    commands: ['node'],
-    check: (value) => (/^[\w.:-]+$/.test(value) ? undefined : 'must be an address or a host, without a port'),
-  },
-  {
-    name: 'port',
-    value: 'PORT',
-    help: 'port of the node to start (default: a free port) or to contact',
-    commands: ['node', ...CLIENT_COMMANDS],
-    check: integerBetween(1, 65_535),
-  },
-  { name: 'no-epmd', help: 'do not use EPMD; all nodes listen on the same --port', commands: ['node'] },
-  {
-    name: 'data-dir',
-    value: 'DIR',
-    help: 'directory in which nodes store their keys and cluster membership',
-    commands: ['node', 'reset', ...CLIENT_COMMANDS],
-    check: nonEmptyPath,
-  },
-  {
-    name: 'storage',
-    value: 'KIND',
-    help: 'disk (default), or memory, which loses its keys when a majority restarts',
-    commands: ['node'],
-    check: (value) => (value === 'disk' || value === 'memory' ? undefined : 'must be disk or memory'),
-  },
-  {
-    name: 'wait',
-    value: 'MS',
-    help: 'timeout for a quorum (5000), a change (60000) or a lock (none)',
-    commands: ['node', 'resize', 'replace', 'lock'],
-    check: integerBetween(0, 3_600_000),
-  },
-  { name: 'skip-stopped', help: 'leave out buckets that no node runs, instead of failing', commands: ['backup'] },
-  { name: 'if-available', help: 'do not wait for the lock', commands: ['lock'] },
-  { name: 'shared', help: 'take a shared lock, which excludes only exclusive holders', commands: ['lock'] },
-  {
-    name: 'permits',
-    value: 'N',
-    help: 'use the lock as a semaphore with N permits',
-    commands: ['lock'],
-    check: integerBetween(1, 999_999_999),
-  },
-  {
-    name: 'lease',
-    value: 'MS',
-    help: `lease duration; the lock expires this long after a failure (default: ${LEASE_MS_DEFAULT})`,
-    commands: ['lock'],
-    check: integerBetween(LEASE_MS_MIN, 3_600_000),
-  },
-  {
-    name: 'conflict-exit-code',
-    value: 'N',
-    help: `exit code if the lock is not available (default: ${EXIT_CODES.notFree.code})`,
-    commands: ['lock'],
-    check: integerBetween(0, 255),
-  },
-  {
-    name: 'release',
-    value: 'NAME',
-    help: 'revoke NAME from its holder; needs --force, because it interrupts work',
-    commands: LIST,
-  },
-  { name: 'force', help: 'confirm --release, which takes as long as one lease of the holder', commands: LIST },
-  {
-    name: 'serve',
-    value: '[HOST:]PORT',
-    help: 'address of the dashboard (default: a free port on 127.0.0.1)',
-    commands: ['observe'],
-    check: (value) => (readServe(value) === null ? 'must be a port, or HOST:PORT' : undefined),
-  },
-  {
-    name: 'actions',
-    help: 'let the dashboard stop processes, release locks, move singletons and run schedules',
-    commands: ['observe'],
-  },
-  {
-    name: 'cluster',
-    value: 'ID',
-    help: 'id of the cluster, from quorate status',
-    commands: ['force-reset'],
-  },
-  {
-    name: 'members',
-    value: 'NAMES',
-    help: 'the nodes that continue with their data, separated by commas',
-    commands: ['force-reset'],
-    check: nodeNames,
-  },
-  { name: 'json', help: 'print events and results as JSON lines', commands: ['tour', 'node', ...WITH_JSON] },
-  { name: 'help', help: 'print this help', commands: COMMANDS },
-  { name: 'version', help: 'print the version', commands: COMMANDS },
-];
+import {
+  ACTIONS,
+  COMMANDS,
+  integerBetween,
+  NODE_NUMBER_MAX,
+  nodeName,
+  nodeOrAddress,
+  OPTIONS,
+  peersOf,
+  readServe,
+  type CommandName,
+} from './option-table.ts';
 
 type Values = Readonly<Record<string, string | boolean | undefined>>;
 
@@ -253,7 +44,7 @@ function parseValues(args: readonly string[]): { values: Values; positionals: re
   } catch (error) {
     // The first sentence of Node's message names the argument. The rest does not apply to this command.
     const [first = ''] = (error as Error).message.split(/(?<=')\. |\n/);
-    return refuse(first.replace(/\.$/, ''));
+    return refuse(first.replace(/\.$/, '') + (/'-\d/.test(first) ? '; put -- before a negative number' : ''));
   }
 }
 
@@ -274,7 +65,8 @@ function checkValues(command: CommandName, values: Values): void {
     refuse('--shared and --permits cannot be used together');
   if (values['no-epmd'] === true && values['port'] === undefined)
     refuse('--no-epmd requires --port, with the same value on all nodes');
-  if (values['force'] === true && values['release'] === undefined) refuse('--force requires --release');
+  if (values['force'] === true && values['release'] === undefined && command !== 'actors')
+    refuse('--force requires --release');
 }
 
 const text = (values: Values, name: string): string | undefined => values[name] as string | undefined;
@@ -300,6 +92,9 @@ export function parseCommand(args: readonly string[]): Command {
   if (values['help'] === true || positionals[0] === 'help') return { command: 'help' };
   if (values['version'] === true) return { command: 'version' };
   const [command = 'tour', ...rest] = positionals;
+  const scheme =
+    command === 'lock' || rest.length !== 1 ? undefined : /^(postgres|redis)\w*:\/\//i.exec(rest[0] ?? '')?.[1];
+  if (scheme !== undefined) refuse(`write --${scheme.toLowerCase()} before the URL`);
   if (!isCommand(command)) return refuse(`unknown command ${command}; the commands are ${COMMANDS.join(', ')}`);
   checkValues(command, values);
   switch (command) {
@@ -328,6 +123,13 @@ export function parseCommand(args: readonly string[]): Command {
       if (file === '' || more.length > 0) refuse(`${command} takes one file name`);
       return { command, file, skipsStopped: values['skip-stopped'] === true, ...targetWithOutput(values) };
     }
+    case 'keys':
+    case 'actors':
+    case 'parked':
+      return parseData(command, rest, values);
+    case 'doctor':
+      refuseExtraArguments(command, rest);
+      return { command, ...targetWithOutput(values) };
     case 'observe': {
       refuseExtraArguments(command, rest);
       const serve = readServe(text(values, 'serve') ?? '');
@@ -353,6 +155,10 @@ const targetNode = (values: Values): TargetNode => ({
   cookie: text(values, 'cookie'),
   cookieFile: text(values, 'cookie-file'),
   dataDir: text(values, 'data-dir'),
+  isLocal: values['local'] === true,
+  postgres: text(values, 'postgres'),
+  redis: text(values, 'redis'),
+  namespace: text(values, 'namespace'),
 });
 
 const targetWithOutput = (values: Values): TargetNode & { readonly json: boolean } => ({
@@ -382,6 +188,35 @@ function parseLock([key = '', ...run]: readonly string[], values: Values, args: 
 function parseList(command: ListCommand['command'], values: Values): ListCommand {
   const [release, isForced] = [text(values, 'release'), values['force'] === true];
   return { command, ...targetWithOutput(values), release, isForced };
+}
+
+function parseData(command: DataCommand['command'], rest: readonly string[], values: Values): DataCommand {
+  const names = Object.keys(ACTIONS[command]);
+  const [action = names[0] as string, ...args] = rest;
+  const { form, options = [] } =
+    (names.includes(action) ? ACTIONS[command][action] : undefined) ??
+    refuse(`unknown action ${action} for ${command}; the actions are ${names.join(', ')}`);
+  const words = form.split(' ').filter(Boolean);
+  const isTooMany = args.length > words.length && !form.endsWith('...]');
+  if (isTooMany || args.length < words.filter((word) => !word.startsWith('[')).length)
+    refuse(`the form is quorate ${command} ${action} ${form}`.trimEnd());
+  for (const name of ['after', 'limit', 'ttl', 'etag', 'force']) {
+    const isGiven = values[name] !== undefined;
+    if (isGiven && !options.includes(name)) refuse(`--${name} is not an option of ${command} ${action}`);
+    if (!isGiven && options.includes(name) && (name === 'etag' || name === 'force'))
+      refuse(`${command} ${action} requires --${name}`);
+  }
+  return {
+    command,
+    ...targetWithOutput(values),
+    action,
+    args,
+    bucket: text(values, 'bucket'),
+    after: text(values, 'after'),
+    limit: Number(values['limit'] ?? Infinity),
+    ttlMs: values['ttl'] === undefined ? undefined : Number(values['ttl']),
+    etag: text(values, 'etag'),
+  };
 }
 
 const ACTS = ['run', 'pause', 'resume'] as const;

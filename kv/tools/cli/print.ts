@@ -16,7 +16,22 @@ export function printJson(value: unknown): void {
   process.stdout.write(jsonLine(value));
 }
 
-/** Prints a progress or error message to stderr. */
+/** Prints a listing of any length with bounded memory, until its reader has gone. Resolves to the number of items. */
+export async function printEach<T>(
+  items: AsyncIterable<T>,
+  limit: number,
+  lineOf: (item: T) => string,
+): Promise<number> {
+  let count = 0;
+  for await (const item of items) {
+    const line = `${plainText(lineOf(item), Infinity)}\n`;
+    const error = await new Promise((resolve) => process.stdout.write(line, resolve));
+    if (++count === limit || error) break;
+  }
+  return count;
+}
+
+/** Prints a progress or error message to stderr. It may repeat an argument, so the logins in URLs are left out. */
 export function printNotice(text: string): void {
-  process.stderr.write(`quorate: ${plainLines(text, Infinity)}\n`);
+  process.stderr.write(`quorate: ${plainLines(text.replace(/(?<=:\/\/)\S*@/g, '***@'), Infinity)}\n`);
 }

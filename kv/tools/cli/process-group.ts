@@ -18,9 +18,13 @@ kill -s KILL -- "-$group"
 LC_ALL=C grep -hsF " $group " /proc/[0-9]*/stat | while read -r stat; do
   set -- \${stat##*) } && [ "$4" = "$group" ] && [ "$3" -gt 1 ] && kill -s KILL -- "-$3"
 done`;
+/**
+ * The child writes its own id to the watchdog, and only then becomes the command. If this process wrote the id, a kill
+ * between the start and the write would leave the command unguarded.
+ */
+const GUARDED = 'echo $$ >&3 && exec "$@" 3>&-';
 const POLL_MS = 10;
 /** The exit codes of POSIX shells. */
-const NOT_FOUND = 127;
 const NOT_RUNNABLE = 126;
 const BY_SIGNAL = 128;
 
@@ -36,24 +40,25 @@ export class ProcessGroup {
   #pid: number | undefined;
   readonly #watchdog: ChildProcess;
 
-  constructor(env: Env, [program = '', ...args]: readonly string[], variables: NodeJS.ProcessEnv) {
+  constructor(env: Env, command: readonly string[], variables: NodeJS.ProcessEnv) {
     this.#env = env;
-    this.#watchdog = spawn('sh', ['-c', WATCHDOG], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
-    this.#watchdog.on('error', () =>
-      process.stderr.write('quorate: Cannot start sh, so the command will keep running if quorate is killed.\n'),
-    );
+    this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    // Without sh, the child cannot start either, and that is reported.
+    this.#watchdog.on('error', () => undefined);
     this.#watchdog.unref();
     // The watchdog may have been killed.
     this.#watchdog.stdin?.on('error', () => undefined);
     this.ended = new Promise<number>((resolve, reject) => {
-      const child = spawn(program, args, { detached: true, stdio: 'inherit', env: { ...process.env, ...variables } });
+      const child = spawn('/bin/sh', ['-c', GUARDED, 'quorate', ...withAllVariables(command)], {
+        detached: true,
+        stdio: ['inherit', 'inherit', 'inherit', this.#watchdog.pid === undefined ? 'ignore' : this.#watchdog.stdin],
+        env: { ...process.env, ...variables },
+      });
       this.#pid = child.pid;
-      if (child.pid !== undefined) this.#watchdog.stdin?.write(`${child.pid}\n`);
       child.once('error', reject).once('exit', (code, signal) => resolve(code ?? exitCodeOf(signal as NodeJS.Signals)));
     }).catch((error: Error) => {
-      const isMissing = hasCode(error, 'ENOENT') || program === '';
-      process.stderr.write(`quorate: Cannot run ${program || "''"}: ${isMissing ? 'not found' : error.message}\n`);
-      return isMissing ? NOT_FOUND : NOT_RUNNABLE;
+      process.stderr.write(`quorate: Cannot start sh, which runs and guards the command: ${error.message}\n`);
+      return NOT_RUNNABLE;
     });
   }
 
@@ -86,6 +91,14 @@ export class ProcessGroup {
   close(): void {
     this.#watchdog.stdin?.end(this.#pid === undefined ? '' : 'over\n');
   }
+}
+
+/** Some shells drop variables with names such as `log.level`, so `env` restores them. */
+function withAllVariables(command: readonly string[]): readonly string[] {
+  const dropped = Object.entries(process.env).filter(([name]) => !/^[a-z_]\w*$/i.test(name));
+  return dropped.length === 0
+    ? command
+    : ['/usr/bin/env', '--', ...dropped.map((entry) => entry.join('=')), ...command];
 }
 
 function killGroup(group: number, signal: NodeJS.Signals | 0): boolean {

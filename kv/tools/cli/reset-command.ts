@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { localDirectory } from '../../node/modes/local-directory.ts';
-import { readVariable } from '../../node/settings.ts';
+import { readSetting } from '../../node/settings.ts';
 import {
   inspectDataDirectory,
   resetCommand,
@@ -17,7 +17,7 @@ import { printLines } from './print.ts';
 type Selected = DirectoryContents & { readonly path: string };
 
 export async function runResetCommand(command: ResetCommand): Promise<number> {
-  const named = command.dataDir ?? readVariable('QUORATE_DATA_DIR', process.env) ?? undefined;
+  const named = command.dataDir ?? readSetting('dataDir') ?? undefined;
   const local = localDirectory(null);
   const directory = dataDirectory(named ?? ((await nodeIn(local)) === null ? undefined : local));
   assertNotNodeName(directory);

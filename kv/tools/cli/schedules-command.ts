@@ -3,19 +3,17 @@ import { realEnv } from '../../../runtime/internal.ts';
 import { cron, runAndWait } from '../../coordination/cron/cron.ts';
 import type { PastTick, ScheduleStatus } from '../../coordination/cron/status.ts';
 import { dateOf } from '../../coordination/cron/ticks.ts';
-import { StoreError } from '../../errors.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
-import { startGuest } from './guest.ts';
+import { withGuest } from './guest.ts';
 import { printJson, printLines, printNotice } from './print.ts';
 
 const PAST_TICKS_SHOWN = 5;
 /** An idle instance starts a tick within a second, so a tick that is this late suggests that no instance is running. */
 const OVERDUE_MS = 10_000;
 
-export async function runSchedulesCommand({ act, json, ...options }: SchedulesCommand): Promise<number> {
-  const guest = await startGuest(options);
-  try {
+export function runSchedulesCommand({ act, json, ...options }: SchedulesCommand): Promise<number> {
+  return withGuest(options, async () => {
     if (act?.kind === 'run') await runNow(act.name);
     else if (act !== undefined) await cron[act.kind](act.name);
     const all = await cron.list();
@@ -24,18 +22,15 @@ export async function runSchedulesCommand({ act, json, ...options }: SchedulesCo
     else if (all.length === 0) printNotice('There are no schedules.');
     else printLines(shown.flatMap(describe));
     return EXIT_CODES.ok.code;
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error;
-    throw new CommandError(error.code === 'invalid_value' ? 'refused' : 'unreachable', error.message, error);
-  } finally {
-    await guest.stop();
-  }
+  });
 }
 
 async function runNow(name: string): Promise<void> {
   if ((await cron.list()).some((schedule) => schedule.name === name))
     printNotice(`Running ${name} and waiting for it to end.`);
-  const { tick, outcome, error } = await runAndWait(name, {}, () => printNotice(noInstance(name)));
+  const { tick, outcome, error } = await runAndWait(name, {}, () =>
+    printNotice(`${noInstance(name)} The run stays queued, even if you end this command.`),
+  );
   if (outcome !== 'done') throw new CommandError('refused', `${tick} ${outcome}${error === null ? '' : `: ${error}`}`);
 }
 

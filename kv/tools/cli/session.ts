@@ -18,7 +18,9 @@ import { checkClusterOptions } from '../../membership/options.ts';
 import { isDiscovery } from '../../node/discovery.ts';
 import { NODE_LOG, type Log } from '../../node/log-messages.ts';
 import { possibleNames } from '../../node/modes/peers.ts';
-import { startQuorate, type Quorate } from '../../node/quorate.ts';
+import type { Quorate } from '../../node/quorate.ts';
+import { variablesSetFor } from '../../node/settings.ts';
+import { startQuorate } from '../start.ts';
 import { ensureCookie } from '../../storage/cookie-file.ts';
 import { PaxosRoles } from '../../store/roles/index.ts';
 import type { NodeCommand } from './commands.ts';
@@ -52,8 +54,8 @@ const NUMBER_MAX = 999;
 /** How long a starting node waits to learn whether a peer accepts its cookie. */
 const PROBE_MS = 2_000;
 
-/** Applications read these variables. This command always passes the corresponding options, so they have no effect. */
-const IGNORED_VARIABLES = ['NAME', 'CLUSTER_SIZE', 'LISTEN', 'DATA_DIR', 'STORAGE'].map((name) => `QUORATE_${name}`);
+/** This command always passes these options, so their variables have no effect. */
+const ALWAYS_PASSED = ['name', 'clusterSize', 'listen', 'dataDir', 'storage'] as const;
 
 export async function startLocalSession(command: NodeCommand, events: SessionEvents): Promise<Session> {
   const directory = dataDirectory(command.dataDir);
@@ -72,7 +74,7 @@ export async function startLocalSession(command: NodeCommand, events: SessionEve
 async function openSession(quorate: Quorate, events: SessionEvents, historyFile: string): Promise<Session> {
   const name = quorate.node.name;
   const log: Log = (event) => events.onLog(...logLine(NODE_LOG, name, event));
-  const variables = IGNORED_VARIABLES.filter((variable) => process.env[variable] || process.env[`${variable}_FILE`]);
+  const variables = variablesSetFor(ALWAYS_PASSED);
   if (variables.length > 0) log({ code: 'variables_ignored', variables });
   const shell = new ShellProcess(quorate.node, (reason) => log({ code: 'shell_restarted', reason }));
   await shell.start();

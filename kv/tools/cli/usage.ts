@@ -1,6 +1,6 @@
 /** The help text, generated from the tables of options and exit codes. */
 import { EXIT_CODES } from './exit-codes.ts';
-import { COMMANDS as ALL_COMMANDS, OPTIONS } from './options.ts';
+import { ACTIONS, COMMANDS as ALL_COMMANDS, OPTIONS } from './option-table.ts';
 
 const COMMANDS: readonly (readonly [form: string, help: string])[] = [
   ['quorate', 'runs the tour: a demo of a three-node cluster on this machine'],
@@ -11,14 +11,20 @@ const COMMANDS: readonly (readonly [form: string, help: string])[] = [
   ['quorate singletons', 'lists the singletons (Paxtor.name) and their nodes'],
   ['quorate schedules', 'lists the schedules with their next and recent runs'],
   ['quorate schedules run NAME', 'runs a schedule now; pause NAME and resume NAME work the same way'],
+  ...Object.entries(ACTIONS).flatMap(([command, actions]) =>
+    Object.entries(actions).map(
+      ([action, { form, help }]) => [`quorate ${command} ${action} ${form}`.trimEnd(), help] as const,
+    ),
+  ),
+  ['quorate doctor', 'checks the settings, servers, disk and clocks of a deployment'],
   ['quorate observe', 'serves the dashboard'],
-  ['quorate status [HOST:PORT]', 'shows the members, the buckets and the problems of the cluster'],
+  ['quorate status [HOST:PORT]', 'shows the members or instances, the buckets and the problems'],
   ['quorate resize N', 'changes the number of voters'],
   ['quorate replace A B', 'gives the vote of node A to the non-voting node B'],
-  ['quorate backup FILE', 'saves the keys of a running cluster to FILE'],
-  ['quorate restore FILE', 'writes the keys in FILE to a new, empty cluster'],
-  ['quorate force-reset', 'unsafe recovery: continues with the data of --members; keys may be lost'],
-  ['quorate reset', 'deletes the data of stopped nodes; deleting keys requires --data-dir'],
+  ['quorate backup FILE', 'saves the store, as it is at one moment, to FILE'],
+  ['quorate restore FILE', 'writes FILE to an empty store in any mode'],
+  ['quorate force-reset', 'unsafe: continues with the data of --members, and may lose keys'],
+  ['quorate reset', 'deletes the data of stopped nodes; their keys need --data-dir'],
 ];
 
 const LOCK: readonly string[] = [
@@ -55,6 +61,9 @@ export function usage(): string {
     '',
     'Options:',
     ...table(options),
+    '',
+    'A KEY, VALUE or ARGUMENT that looks like JSON is read as JSON, and any other is a string. A value that JSON lacks',
+    `is written as in '{"$date":"2027-01-05T00:00:00Z"}'. With --json, a listing has one line for each item.`,
     '',
     'node also runs piped code line by line, prints each result, and stops at the end of the input:',
     `  printf 'await put("apple", 1)\\n' | quorate node 2`,

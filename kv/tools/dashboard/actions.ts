@@ -1,92 +1,132 @@
-/** The dashboard's actions: stop a process, release a lock, move a singleton and run a schedule. */
-import { Exit, hasCode, tuple, type Self } from '../../../runtime/index.ts';
-import { innerOf, nameAtom } from '../../../runtime/internal.ts';
+/** The dashboard's actions. Each is refused if what the operator saw has changed, and reports what has happened. */
+import { hostname } from 'node:os';
+import { Exit, isDown, tuple, type Self } from '../../../runtime/index.ts';
+import { innerOf, nameAtom, type Scheduler } from '../../../runtime/internal.ts';
+import { labelOf } from '../../actors/messages.ts';
+import type { Repair } from '../../actors/repair.ts';
 import { cron } from '../../coordination/cron/cron.ts';
+import { currentHolder, liveEntries } from '../../coordination/lock-server/client.ts';
+import { lockKey } from '../../coordination/lock-server/queue.ts';
 import { forceRelease } from '../../coordination/locks/query.ts';
-import { currentHolder } from '../../coordination/lock-server/client.ts';
-import type { LiveEntry } from '../../coordination/lock-server/messages.ts';
-import { lockKey, type LockKind } from '../../coordination/lock-server/queue.ts';
 import { askOrNull, MOVE } from '../../coordination/singletons/messages.ts';
-import { currentScheduler } from '../../calls/scheduler.ts';
-import { isString, union, type Shape } from '../../servers/shape.ts';
-import { pause } from '../../waiting.ts';
-import type { Action, ActionResponse, ProcessResponse } from './api-types.ts';
+import { isCount, isString, listOf, union, type Shape } from '../../servers/shape.ts';
+import { within } from '../../waiting.ts';
+import { parseJson } from '../admin/json.ts';
+import { repairActor, replacement } from '../admin/repairs.ts';
+import { addressOf } from './actors.ts';
+import type { Action, ActionResponse, ActorAction, ObservedNode, ProcessResponse } from './api-types.ts';
+import { keyOfId } from './key-ids.ts';
 import { pidOf } from './processes.ts';
-import { isTooLong, keyOfId, TOO_LONG_TEXT } from './key-ids.ts';
+
+export interface ActionContext {
+  readonly self: Self;
+  nodes(): Promise<readonly ObservedNode[]>;
+  /** Resolves to null if the process has exited. */
+  process(node: string, id: string): Promise<ProcessResponse | null>;
+}
 
 const MOVE_MS = 20_000;
-/** How long the `run` action waits for an early failure, such as an unknown schedule, before it reports success. */
-const EARLY_FAILURE_MS = 300;
+/** How long an action waits for a process to exit, or for a job to end. */
+const OUTCOME_MS = 5000;
+
+const ACTOR = { type: isString, id: isString };
 
 export const isAction: Shape = union({
   stop: { node: isString, id: isString },
-  release: { id: isString },
-  move: { id: isString },
-  run: { name: isString },
+  release: { id: isString, tokens: listOf(isCount) },
+  move: { id: isString, token: isCount },
+  run: { id: isString },
+  replace: { ...ACTOR, etag: isString, json: isString },
+  destroy: { ...ACTOR, etag: isString },
+  retry: { ...ACTOR, message: isString },
+  discard: { ...ACTOR, message: isString },
 });
 
 const done = (text: string): ActionResponse => ({ ok: true, text });
 const refused = (text: string): ActionResponse => ({ ok: false, text });
 
-/** Must be called in a process. `nodes` are the names of the cluster's nodes. */
-export async function runAction(self: Self, action: Action, nodes: readonly string[]): Promise<ActionResponse> {
+export function runAction(context: ActionContext, action: Action): Promise<ActionResponse> {
+  const at = innerOf(context.self).scheduler;
   switch (action.kind) {
     case 'stop':
-      return stop(self, action.node, action.id, nodes);
+      return stop(context, action.node, action.id);
     case 'release':
-      return release(action.id);
+      return release(at, keyOfId(action.id), action.tokens);
     case 'move':
-      return move(self, action.id);
+      return move(context.self, keyOfId(action.id), action.token);
     case 'run':
-      return run(self, action.name);
+      return run(context, String(keyOfId(action.id)));
+    default:
+      return repair(at, action);
   }
 }
 
-/** The dashboard does not stop processes that the node needs. */
-export function stopRefusal(found: ProcessResponse | null): ActionResponse | null {
-  if (found === null) return refused('The process has exited, or its node does not respond.');
-  return found.isInternal ? refused(`${found.pid} is a system process and cannot be stopped.`) : null;
-}
-
 /** Sends the exit signal `shutdown`, as a supervisor does, so a process that traps exits can clean up. */
-function stop(self: Self, node: string, id: string, nodes: readonly string[]): ActionResponse {
-  const pid = nodes.includes(node) ? pidOf(nameAtom(node), id) : undefined;
-  if (pid === undefined) return refused(`Process ${id} does not exist on ${node}.`);
+async function stop(context: ActionContext, node: string, id: string): Promise<ActionResponse> {
+  const [{ self }, found, pid] = [context, await context.process(node, id), pidOf(nameAtom(node), id)];
+  if (found === null || pid === undefined) return refused('The process has already exited.');
+  if (found.isInternal) return refused(`${found.pid} is a system process and cannot be stopped.`);
+  const isGone = isDown(self.monitor(pid));
   self.exit(pid, Exit.shutdown);
-  return done(`Sent a shutdown signal to ${pid.toString()}.`);
+  return (await self.receive(isGone, { timeoutMs: OUTCOME_MS, otherwise: null })) === null
+    ? refused(`${found.pid} has received the shutdown signal, but is still running.`)
+    : done(`Stopped ${found.pid}.`);
 }
 
-async function release(id: string): Promise<ActionResponse> {
-  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
-  const holder = await holderOf('lock', id);
-  if (holder === null) return refused('The lock is no longer held.');
-  const { pid, leaseMs } = holder;
-  await new Promise<void>((resolve, reject) => void forceRelease('lock', keyOfId(id), leaseMs, resolve).catch(reject));
+async function release(at: Scheduler, name: unknown, tokens: readonly number[]): Promise<ActionResponse> {
+  const holders = (await liveEntries(at, lockKey('dashboard', 'lock', name))).filter(({ token }) => token !== null);
+  if (holders.length === 0) return refused('Nothing was revoked, because the lock is no longer held.');
+  const keepMs = Math.max(...holders.map(({ leaseMs }) => leaseMs));
+  const isTaken = await new Promise<boolean>((resolve, reject) => {
+    forceRelease('lock', name, keepMs, () => resolve(true), tokens).then(resolve, reject);
+  });
+  if (!isTaken) return refused('Nothing was revoked, because the lock has changed hands.');
   return done(
-    `Revoked the lock. ${pid.node} has ${leaseMs / 1000} s to stop its work. Keep the dashboard's node running.`,
+    `Revoked the lock. It stays closed for ${keepMs / 1000} s while the holder stops. Keep the dashboard running.`,
   );
 }
 
-async function move(self: Self, id: string): Promise<ActionResponse> {
-  if (isTooLong(id)) return refused(TOO_LONG_TEXT);
-  const runner = (await holderOf('singleton', id))?.pid;
-  if (runner === undefined) return refused('The singleton is no longer running.');
-  await askOrNull(self, runner, tuple(MOVE, null), MOVE_MS);
-  const [from, to] = [runner.node, (await holderOf('singleton', id))?.pid.node];
-  if (to === from) return refused(`Only ${from} can run this singleton.`);
+/** A runner holds its singleton only once, so the request cannot reach a later holder. */
+async function move(self: Self, name: unknown, token: number): Promise<ActionResponse> {
+  const [at, key] = [innerOf(self).scheduler, lockKey('dashboard', 'singleton', name)];
+  const holder = await currentHolder(at, key);
+  if (holder?.token !== token)
+    return refused('Nothing was moved, because the singleton has stopped or moved meanwhile.');
+  await askOrNull(self, holder.pid, tuple(MOVE, null), MOVE_MS);
+  const [from, to] = [holder.pid.node, (await currentHolder(at, key))?.pid.node];
+  if (to === from) return refused(`The singleton still runs on ${from}, because no other node has taken it.`);
   return done(to === undefined ? `Stopped on ${from}. The next call starts it again.` : `Moved from ${from} to ${to}.`);
 }
 
-function holderOf(kind: LockKind, id: string): Promise<LiveEntry | null> {
-  return currentHolder(currentScheduler(), lockKey('dashboard', kind, keyOfId(id)));
+async function run(context: ActionContext, name: string): Promise<ActionResponse> {
+  const mayRun = ({ report, failure }: ObservedNode): boolean =>
+    failure === 'timeout' || (failure === null && report?.schedules.includes(name) === true);
+  if (!(await context.nodes()).some(mayRun)) return refused(`Nothing was started, because no instance runs ${name}.`);
+  const waiting = new AbortController();
+  const ran = cron.run(name, { signal: waiting.signal });
+  ran.catch(() => undefined);
+  const tick = await within(ran, innerOf(context.self).scheduler.env, OUTCOME_MS).finally(() => waiting.abort());
+  if (tick === null) return done(`The run of ${name} has not ended yet. Its outcome will appear in the list.`);
+  if (tick.outcome === 'done') return done(`${name} has succeeded on ${tick.node}.`);
+  return refused(`The run of ${name} has ended as ${tick.outcome}${tick.error === null ? '.' : `: ${tick.error}`}`);
 }
 
-/** Does not wait for a long run to end, because the schedules view shows the outcome. */
-async function run(self: Self, name: string): Promise<ActionResponse> {
-  const asked = cron.run(name).then(
-    () => done(`Ran ${name}.`),
-    (error: unknown) => refused(hasCode(error, 'invalid_value') ? `Schedule ${name} does not exist.` : String(error)),
-  );
-  const begun = pause(innerOf(self).scheduler.env, EARLY_FAILURE_MS).then(() => done(`Requested a run of ${name}.`));
-  return Promise.race([asked, begun]);
+const REPAIRS: Readonly<Record<ActorAction['kind'], readonly [done: string, refused: string]>> = {
+  replace: ['Replaced the state of', 'has changed since the editor was opened. Copy your text, and open it again'],
+  destroy: ['Destroyed', 'has changed or no longer exists'],
+  retry: ['Queued the message again for', 'no longer has this parked message'],
+  discard: ['Discarded the message of', 'no longer has this parked message'],
+};
+
+async function repair(at: Scheduler, action: ActorAction): Promise<ActionResponse> {
+  const address = addressOf(action.type, action.id);
+  const change: Repair =
+    action.kind === 'replace'
+      ? replacement(address, parseJson(action.json), action.etag)
+      : action.kind === 'destroy'
+        ? { kind: 'destroy', etag: action.etag }
+        : { kind: action.kind, id: action.message };
+  const [label, [success, refusal]] = [labelOf(address.type, address.key), REPAIRS[action.kind]];
+  const isApplied = await repairActor(at, address, { ...change, by: `the dashboard on ${hostname()}` });
+  return isApplied ? done(`${success} ${label}.`) : refused(`Nothing was changed, because ${label} ${refusal}.`);
 }

@@ -1,117 +1,103 @@
-/**
- * Durable actors for the dashboard. A listing transfers whole registers, so it stops after a fixed number per type. Any
- * other actor is found by its exact key, which takes one read per type.
- */
-import type { Pid } from '../../../runtime/index.ts';
-import { describeValue, type Scheduler } from '../../../runtime/internal.ts';
-import { nameInKey } from '../../backends/registers.ts';
-import { actorKey, actorPrefix, exists, type StoredActor } from '../../actors/record.ts';
-import { listLocks } from '../../coordination/locks/query.ts';
-import { callService, liveEntries } from '../../coordination/lock-server/client.ts';
-import { lockKey } from '../../coordination/lock-server/queue.ts';
-import { registersAt } from '../../coordination/remote-registers.ts';
+/** Durable actors for the dashboard, on the queries that the CLI uses too. */
+import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
+import type { Address } from '../../actors/addresses.ts';
+import { listParked, type ParkedMessage } from '../../actors/mail/parked.ts';
+import { actorIn, actorKey, HEAD_BYTES, isActorKey } from '../../actors/record.ts';
+import { headsOf } from '../../actors/stored-actors.ts';
+import { registersAt } from '../../coordination/registers.ts';
 import { decodeValue } from '../../key.ts';
-import type { ActorsResponse, ObservedActor } from './api-types.ts';
-import { describeName } from './key-ids.ts';
-import { matcher, listed } from './coordination.ts';
+import { hostsOf, inspectActor, latestEvents, listRows } from '../admin/actors.ts';
+import { toJson } from '../admin/json.ts';
+import type { ListedActor, ObservedActor, ObservedParked, ObservedRow, Paged } from './api-types.ts';
+import { causesOf } from './event-log.ts';
+import { describeName, keyId, keyOfId } from './key-ids.ts';
+import { firstPage, PAGE_SIZE, searchPage, type Search } from './search.ts';
+import { callOf, fullTextOf, lineOf } from './values.ts';
 
-const READ_MAX = 1000;
-const SHOWN_MAX = 200;
-const TIMEOUT_MS = 5000;
-/** A larger state is not decoded for a row, which shows its size instead. */
-const ROW = { stateBytes: 2000, characters: 100, timers: 3 };
-const DETAIL = { stateBytes: Infinity, characters: 20_000, timers: 100 };
+const STATE_CHARACTERS = 100;
+const ROW_CHARACTERS = 2000;
+const EVENTS_MAX = 20;
 
-/** An actor type, and the `Pid.key` of each of its live hosts. */
-interface HostedType {
-  readonly type: string;
-  readonly hosts: ReadonlySet<string>;
+export function addressOf(type: string, id: string): Address {
+  return { type, key: String(keyOfId(id)) };
 }
 
-interface Sample extends HostedType {
-  readonly actors: readonly ObservedActor[];
-  readonly isPartial: boolean;
-}
-
-/** Reads up to `READ_MAX` actors of every type that has a host. */
-export async function sampleActors(at: Scheduler): Promise<Sample[]> {
-  const samples = (await listLocks('actors', { timeoutMs: TIMEOUT_MS })).map(async (lock) => {
-    const hosted = hostedType(lock.key as string, lock.holders);
-    const found = await callService(
-      at,
-      { kind: 'list', prefix: actorPrefix(hosted.type), limit: READ_MAX },
-      TIMEOUT_MS,
-    );
-    const actors = found.flatMap(({ key, value }) => observedActor(hosted, nameInKey(key) as string, value, ROW) ?? []);
-    return { ...hosted, actors, isPartial: found.length === READ_MAX };
-  });
-  return Promise.all(samples);
-}
-
-export async function findActors(at: Scheduler, samples: readonly Sample[], find: string): Promise<ActorsResponse> {
-  const fits = matcher(find);
-  const partial = samples.filter(({ isPartial }) => isPartial);
-  const missing = partial.filter(({ actors }) => find !== '' && !actors.some(({ key }) => key === find));
-  const exact = await Promise.all(missing.map((hosted) => readActor(at, hosted, find, ROW)));
-  const all = samples.flatMap(({ actors }) => actors.filter(({ type, key }) => fits(type) || fits(key)));
-  const order = (a: ObservedActor, b: ObservedActor): number =>
-    Number(b.key === find) - Number(a.key === find) || compare(a.type, b.type) || compare(a.key, b.key);
-  return {
-    ...listed([...exact.flatMap((one) => one ?? []), ...all], order, SHOWN_MAX),
-    partialTypes: partial.map(({ type }) => type),
-  };
-}
-
-/** Resolves to null if the actor is neither stored nor active. */
-export async function observeActor(at: Scheduler, type: string, key: string): Promise<ObservedActor | null> {
-  const hosts = await liveEntries(at, lockKey('dashboard', 'actors', type));
-  return readActor(at, hostedType(type, hosts), key, DETAIL);
-}
-
-const { compare } = new Intl.Collator('en', { numeric: true });
-
-function hostedType(type: string, hosts: readonly { readonly pid: Pid }[]): HostedType {
-  return { type, hosts: new Set(hosts.map(({ pid }) => pid.key)) };
-}
-
-async function readActor(
+export async function findActors(
   at: Scheduler,
-  hosted: HostedType,
-  key: string,
-  limits: typeof ROW,
-): Promise<ObservedActor | null> {
-  const found = await registersAt(at).read(actorKey(hosted.type, key), { timeoutMs: TIMEOUT_MS });
-  return found && observedActor(hosted, key, found.value, limits);
+  type: string,
+  search: Search,
+  signal: AbortSignal,
+): Promise<Paged<ListedActor>> {
+  if (!isActorKey(search.find)) return { shown: [], next: null };
+  const hosts = await hostsOf(at, type);
+  const { shown, next } = await searchPage(search, ({ prefix, after }) =>
+    headsOf(at, type, { prefix, after: after as string | undefined, signal }, HEAD_BYTES),
+  );
+  const listed = async (key: string): Promise<ListedActor> => {
+    const { owner = null, state = null, timers = [] } = actorIn(await registersAt(at).read(actorKey(type, key))) ?? {};
+    // The head of an actor whose node has crashed names that node until the next activation.
+    const node = hosts.find(({ pid }) => pid.equals(owner))?.pid.node ?? null;
+    const line = state === null ? null : lineOf(decodeValue(state), STATE_CHARACTERS);
+    return { type, id: keyId(key), key: describeName(key), node, state: line, timers: timers.length };
+  };
+  return { shown: await Promise.all(shown.map(([key]) => listed(key as string))), next };
 }
 
-function observedActor(
-  { type, hosts }: HostedType,
-  key: string,
-  value: unknown,
-  limits: typeof ROW,
-): ObservedActor | null {
-  const stored = value as StoredActor;
-  const { owner, state, timers } = stored;
-  // The register of an actor whose node has crashed names that node until the next activation.
-  const node = owner !== null && hosts.has(owner.key) ? owner.node : null;
-  if (node === null && !exists(stored)) return null;
-  const isShown = state !== null && state.length <= limits.stateBytes;
+export async function observeActor(at: Scheduler, address: Address): Promise<ObservedActor> {
+  const [actor, events] = await Promise.all([inspectActor(at, address), latestEvents(at, address, EVENTS_MAX)]);
+  const { key, node, exists, contentsEtag, state, timers, inbox, hasMoreInbox } = actor;
   return {
-    type,
     key,
     node,
-    state: isShown ? describeValue(decodeValue(state), limits.characters) : null,
-    stateBytes: state?.length ?? 0,
-    timers: {
-      total: timers.length,
-      shown: listed(timers, (a, b) => a.dueMs - b.dueMs, limits.timers).shown.map(
-        ({ name, method, dueMs, failures }) => ({
-          name: describeName(name),
-          method,
-          dueAtMs: dueMs,
-          failures,
-        }),
-      ),
+    exists,
+    contentsEtag,
+    state: state && {
+      fullText: fullTextOf(state.value),
+      json: JSON.stringify(toJson(state.value), null, 2),
+      bytes: state.bytes,
+      etag: state.etag,
     },
+    timers: timers.map(({ name, method, dueMs, failures }) => ({ name, method, dueAtMs: dueMs, failures })),
+    inbox: inbox.map(({ id, status, method, args, dueMs }) => ({
+      id,
+      status,
+      call: callOf(method, args),
+      dueAtMs: dueMs,
+    })),
+    hasMoreInbox,
+    events: events.map(([number, event]) => ({ number, text: lineOf(event, ROW_CHARACTERS) })).toReversed(),
   };
+}
+
+export async function observeRows(at: Scheduler, address: Address, cursor: string): Promise<Paged<ObservedRow>> {
+  const idOf = (position: string): string => Buffer.from(position, 'latin1').toString('base64url');
+  const after = cursor === '' ? null : Buffer.from(cursor, 'base64url').toString('latin1');
+  const { shown, next } = await firstPage(listRows(at, address, after), ([position]) => idOf(position));
+  const rows = shown.map(([position, { collection, key, value }]) => {
+    return { id: idOf(position), collection, key: describeName(key), value: lineOf(value, ROW_CHARACTERS) };
+  });
+  return { shown: rows, next };
+}
+
+/** The cursor is the number of messages to skip. */
+export async function observeParked(at: Scheduler, type: string, cursor: string): Promise<Paged<ObservedParked>> {
+  const from = Number(cursor) || 0;
+  async function* rest(): AsyncGenerator<ParkedMessage> {
+    let position = 0;
+    for await (const message of listParked(at, type)) if (position++ >= from) yield message;
+  }
+  const { shown, next } = await firstPage(rest(), () => String(from + PAGE_SIZE));
+  const messages = shown.map(({ key, id, method, args, error, attempts, parkedAt, isBlocking }) => {
+    const actor = { id: keyId(key), key: describeName(key) };
+    return {
+      ...actor,
+      message: id,
+      call: callOf(method, args),
+      error: [messageOf(error), ...causesOf(error)].join('. Caused by: '),
+      attempts,
+      parkedAtMs: parkedAt.getTime(),
+      isBlocking,
+    };
+  });
+  return { shown: messages, next };
 }

@@ -24,7 +24,7 @@ function conditionAdvice({ code, text }: ObservedCondition, hasQuorum: boolean):
  * lost.
  */
 function missingVoterAdvice(status: StoreStatus, nodes: readonly ObservedNode[], nowAtMs: number): Advice[] {
-  if (!status.hasQuorum || status.configuration === null) return [];
+  if (status.mode !== 'paxos' || !status.hasQuorum || status.configuration === null) return [];
   const { members, quorum } = status.configuration;
   const missing = members.filter(({ state }) => state === 'missing').map(({ name }) => name);
   if (missing.length === 0) return [];

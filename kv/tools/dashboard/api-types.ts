@@ -10,14 +10,47 @@ export interface NodeReport {
   readonly node: string;
   readonly nowAtMs: number;
   readonly startedAtMs: number;
-  /** The id of the OS process, and the Node.js version. */
-  readonly osProcess: { readonly pid: number; readonly node: string };
+  readonly osProcess: OsProcess;
+  readonly nodeVersion: string;
   readonly threads: readonly ThreadReport[];
   readonly peers: readonly PeerReport[];
   readonly buckets: readonly BucketReport[];
+  readonly actorTypes: readonly ActorTypeReport[];
+  /** The schedules that the node runs. */
+  readonly schedules: readonly string[];
+  /** How the node is linked to each instance, in Postgres and Redis mode. */
+  readonly links: Readonly<Record<string, 'direct' | 'relay'>>;
+  readonly departures: readonly Departure[];
   readonly status: StoreStatus | null;
   /** The oldest event comes first. */
   readonly events: readonly NodeEvent[];
+}
+
+export interface OsProcess {
+  readonly host: string;
+  readonly pid: number;
+}
+
+/** An instance that has recently left. */
+export interface Departure {
+  readonly node: string;
+  readonly osProcess: OsProcess | null;
+  readonly atMs: number;
+  /** `left` means that only the end of its lease was seen. */
+  readonly how: 'stopped' | 'lost' | 'left';
+}
+
+/** One node's share of an actor type. */
+export interface ActorTypeReport {
+  readonly type: string;
+  readonly activeActors: number;
+  readonly backloggedActors: number;
+  readonly oldestMessageMs: number;
+  /** This number covers all nodes. */
+  readonly parkedActors: number;
+  /** The calls, messages and timers since the start of the node. */
+  readonly done: number;
+  readonly failed: number;
 }
 
 export interface ThreadReport {
@@ -68,8 +101,7 @@ export interface ObservedCondition {
 /** The part of `ClusterStatus` that the dashboard shows. */
 export interface StoreStatus {
   readonly cluster: string | null;
-  /** Null if the nodes store the data themselves. */
-  readonly backend: string | null;
+  readonly mode: 'local' | 'paxos' | 'postgres' | 'redis';
   /** Whether a quorum votes in every bucket of the node. */
   readonly hasQuorum: boolean;
   readonly connected: number;
@@ -91,7 +123,9 @@ export interface StoreStatus {
 export interface NodeEvent {
   /** The sequence number in the node's event log. */
   readonly number: number;
+  /** The time of the latest occurrence, and the number of all. */
   readonly atMs: number;
+  readonly times: number;
   readonly kind: 'crash' | 'child' | 'up' | 'down' | 'stall' | 'log';
   readonly isError: boolean;
   /** The name of the node, process or thread that the event is about. */
@@ -99,6 +133,8 @@ export interface NodeEvent {
   readonly text: string;
   /** The stack trace of a crash, innermost frame first. */
   readonly stack: readonly string[];
+  /** The chain of the error's causes. */
+  readonly causes: readonly string[];
   /** In a `child` event, the pid of the supervisor and the id of the child. Otherwise null. */
   readonly supervisor: string | null;
   readonly child: string | null;
@@ -133,24 +169,31 @@ export interface ClusterResponse {
   readonly status: StoreStatus | null;
   readonly advice: readonly Advice[];
   readonly nodes: readonly ObservedNode[];
+  /** The latest comes first. */
+  readonly departures: readonly Departure[];
   readonly mayAct: boolean;
   /** The upper bounds of the latency histogram, in milliseconds. */
   readonly boundsMs: readonly number[];
 }
 
+/** A holder or a waiter. */
 export interface Holder {
   readonly node: string;
+  /** Each node numbers its requests. */
+  readonly request: number;
   readonly process: string;
   readonly sinceAtMs: number;
   readonly token: number | null;
   readonly permits: number | null;
+  /** It only keeps the lock closed until the holders that an operator has removed have stopped. */
+  readonly isRevocation: boolean;
 }
 
 export interface ObservedLock {
   readonly id: string;
   readonly name: string;
   readonly holders: readonly Holder[];
-  /** The head of the queue. `waiting` is the length of the whole queue. */
+  /** A list of locks has only the first waiter of each. `waiting` is the length of the whole queue. */
   readonly waiters: readonly Holder[];
   readonly waiting: number;
 }
@@ -170,6 +213,7 @@ export interface ObservedTick {
 }
 
 export interface ObservedSchedule {
+  readonly id: string;
   readonly name: string;
   readonly when: string | number;
   readonly timeZone: string;
@@ -180,61 +224,107 @@ export interface ObservedSchedule {
   readonly past: readonly ObservedTick[];
 }
 
-/** A list that may be truncated. `total` is its full length. */
+/** A part of a list. `total` is its full length. */
 export interface Listed<T> {
   readonly total: number;
   readonly shown: readonly T[];
 }
 
-/** The locks, singletons, leaders and schedules. If they cannot be read, the lists are empty and `problem` says why. */
+/** A part of a list of unknown length. A search may return few or no items although more follow. */
+export interface Paged<T> {
+  readonly shown: readonly T[];
+  /** The cursor of the next page, or null at the end. */
+  readonly next: string | null;
+}
+
 export interface CoordinationResponse {
   readonly nowAtMs: number;
-  readonly problem: string | null;
+  /** The position of the first item of each list, and the most items that a list shows. */
+  readonly from: number;
+  readonly pageSize: number;
   readonly waiting: number;
+  /** For each node, the locks, singletons, leaderships and actor types that it holds. */
+  readonly heldBy: Readonly<Record<string, number>>;
   readonly locks: Listed<ObservedLock>;
   readonly singletons: Listed<ObservedLock>;
   readonly leaders: Listed<ObservedLeader>;
   readonly schedules: Listed<ObservedSchedule>;
 }
 
-export interface ObservedActor {
+export interface ObservedActorType {
   readonly type: string;
+  readonly hosts: readonly string[];
+}
+
+export interface ListedActor {
+  readonly type: string;
+  readonly id: string;
   readonly key: string;
   /** Null while the actor is not active. */
   readonly node: string | null;
-  /** The committed state. Null if it is the initial one, or too large for a list. */
+  /** The beginning of the committed state, or null if it is the initial one. */
   readonly state: string | null;
-  /** 0 for the initial state. */
-  readonly stateBytes: number;
-  /** The earliest timers come first. */
-  readonly timers: Listed<{
+  readonly timers: number;
+}
+
+/** A whole value. `bytes` is its stored size. */
+export interface FullValue {
+  readonly fullText: string;
+  readonly bytes: number;
+}
+
+export interface ObservedActor {
+  readonly key: string;
+  readonly node: string | null;
+  readonly exists: boolean;
+  /** `json` can be edited and written back. */
+  readonly contentsEtag: string;
+  readonly state: (FullValue & { readonly json: string; readonly etag: string }) | null;
+  readonly timers: readonly {
     readonly name: string;
     readonly method: string;
     readonly dueAtMs: number;
     readonly failures: number;
-  }>;
+  }[];
+  readonly inbox: readonly {
+    readonly id: string;
+    readonly status: string;
+    readonly call: string;
+    readonly dueAtMs: number | null;
+  }[];
+  readonly hasMoreInbox: boolean;
+  /** The newest come first. */
+  readonly events: readonly { readonly number: number; readonly text: string }[];
 }
 
-export interface ActorsResponse extends Listed<ObservedActor> {
-  /** These types may have more actors than were read, and `total` does not count those. */
-  readonly partialTypes: readonly string[];
+export interface ObservedRow {
+  readonly id: string;
+  readonly collection: string;
+  readonly key: string;
+  readonly value: string;
 }
 
-export interface KeysResponse {
-  readonly bucket: string;
-  readonly problem: string | null;
-  /** The number of keys that match the search term. */
-  readonly total: number;
-  readonly shown: readonly { readonly id: string; readonly name: string }[];
+export interface ObservedParked {
+  /** The id of the actor. */
+  readonly id: string;
+  readonly key: string;
+  readonly message: string;
+  readonly call: string;
+  readonly error: string;
+  readonly attempts: number;
+  readonly parkedAtMs: number;
+  readonly isBlocking: boolean;
+}
+
+export interface ListedKey {
+  readonly id: string;
+  readonly name: string;
 }
 
 export interface KeyResponse {
-  readonly bucket: string;
-  readonly id: string;
   readonly name: string;
-  readonly problem: string | null;
   /** Null if the key does not exist. */
-  readonly value: string | null;
+  readonly value: FullValue | null;
   readonly isOnce: boolean;
   /** The key's lifetimes. The key is deleted when the first of them ends. */
   readonly until: readonly { readonly kind: 'process' | 'node' | 'key' | 'time'; readonly what: string }[];
@@ -299,11 +389,19 @@ export interface TreesResponse {
   readonly nodes: readonly { readonly node: string; readonly trees: readonly Branch[] | null }[];
 }
 
+/** Each action names what the operator has seen, and is refused if that has changed. */
 export type Action =
   | { readonly kind: 'stop'; readonly node: string; readonly id: string }
-  | { readonly kind: 'release'; readonly id: string }
-  | { readonly kind: 'move'; readonly id: string }
-  | { readonly kind: 'run'; readonly name: string };
+  | { readonly kind: 'release'; readonly id: string; readonly tokens: readonly number[] }
+  | { readonly kind: 'move'; readonly id: string; readonly token: number }
+  | { readonly kind: 'run'; readonly id: string }
+  | ActorAction;
+
+export type ActorAction = { readonly type: string; readonly id: string } & (
+  | { readonly kind: 'replace'; readonly etag: string; readonly json: string }
+  | { readonly kind: 'destroy'; readonly etag: string }
+  | { readonly kind: 'retry' | 'discard'; readonly message: string }
+);
 
 export interface ActionResponse {
   readonly ok: boolean;

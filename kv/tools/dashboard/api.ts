@@ -3,13 +3,17 @@ import type { LocalNode } from '../../../runtime/index.ts';
 import { runProcess } from '../../../runtime/internal.ts';
 import { DURATIONS_MS } from '../../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
-import { runAction, isAction, stopRefusal } from './actions.ts';
-import { findActors, observeActor, sampleActors } from './actors.ts';
+import { StoreError } from '../../errors.ts';
+import { within } from '../../waiting.ts';
+import { listActorTypes } from '../admin/actors.ts';
+import { runAction, isAction } from './actions.ts';
+import { addressOf, findActors, observeActor, observeParked, observeRows } from './actors.ts';
 import { adviceFor } from './advice.ts';
 import type {
   Action,
   Branch,
   ClusterResponse,
+  ObservedNode,
   ProcessResponse,
   ObservedProcess,
   ProcessesResponse,
@@ -18,11 +22,13 @@ import type {
 import type { ProcessRows } from './processes.ts';
 import { Collector } from './collector.ts';
 import { QueryCache } from './query-cache.ts';
-import { allKeys, observeKey, observeKeys } from './keys.ts';
-import type { ProcessDetailQuery, ProcessesQuery } from './reporter.ts';
-import { observeCoordination } from './coordination.ts';
+import { findKeys, observeKey } from './keys.ts';
+import type { ProcessesQuery } from './reporter.ts';
+import { observeLock, pageOfWork, readWork } from './coordination.ts';
+import { mergeDepartures } from './roster.ts';
 
 const CACHE_MS = 900;
+const STORE_MS = 8000;
 const FIND_MAX = 200;
 const PROCESSES_MAX = 60;
 
@@ -41,39 +47,49 @@ export class DashboardApi {
 
   /** Handles `GET data/<path>`. Returns undefined for an unknown path. */
   find(path: string, query: URLSearchParams): Promise<unknown> | undefined {
-    const given = (name: string): string => (query.get(name) ?? '').slice(0, FIND_MAX);
-    const bucket = given('bucket') || DEFAULT_BUCKET;
-    const at = this.#node.scheduler;
+    const given = (name: string): string => query.get(name) ?? '';
+    const [at, bucket, type, id] = [
+      this.#node.scheduler,
+      given('bucket') || DEFAULT_BUCKET,
+      given('type'),
+      given('id'),
+    ];
+    const search = { find: given('find').trim().slice(0, FIND_MAX), cursor: given('cursor') };
+    const cached = <T>(read: (signal: AbortSignal) => Promise<T>, name = `${path} ${query.toString()}`): Promise<T> =>
+      this.#cache.get(name, () => this.#read(read));
     switch (path) {
       case 'cluster':
         return this.#cluster(given('from') || this.#collector.first());
       case 'work':
-        return this.#cache.get(`work ${given('find')}`, () =>
-          runProcess(at, () => observeCoordination(at.env.systemTime(), given('find'))),
+        return cached(() => readWork(at), path).then((work) =>
+          this.#read(() => pageOfWork(work, search.find, Math.max(0, Number(search.cursor) || 0), at.env.systemTime())),
         );
+      case 'lock':
+        return this.#read(() => observeLock(at, id));
       case 'keys':
-        return this.#cache
-          .get(`keys ${bucket}`, () => runProcess(at, () => allKeys(bucket)))
-          .then((all) => observeKeys(bucket, all, given('find')));
+        return cached((signal) => findKeys(bucket, search, signal));
       case 'key':
-        // The id is not truncated like the other parameters, because it is the encoded key.
-        return runProcess(at, () => observeKey(bucket, query.get('id') ?? ''));
+        return this.#read(() => observeKey(bucket, id));
+      case 'actor-types':
+        return cached(() => listActorTypes(at));
       case 'actors':
-        return this.#cache
-          .get('actors', () => runProcess(at, () => sampleActors(at)))
-          .then((samples) => findActors(at, samples, query.get('find') ?? ''));
+        return cached((signal) => findActors(at, type, search, signal));
+      case 'parked':
+        return cached(() => observeParked(at, type, search.cursor));
       case 'actor':
-        return runProcess(at, () => observeActor(at, query.get('type') ?? '', query.get('key') ?? ''));
+        return this.#read(() => observeActor(at, addressOf(type, id)));
+      case 'rows':
+        return this.#read(() => observeRows(at, addressOf(type, id), search.cursor));
       case 'trees':
         return this.#cache.get('trees', () => this.#trees(), 1);
       case 'processes':
         return this.#processes({
           kind: 'processes',
           by: given('by') === 'memory' ? 'memory' : 'mailbox',
-          find: given('find'),
+          find: search.find,
         });
       case 'process':
-        return this.#process(given('node'), { kind: 'process', id: given('id') });
+        return this.#process(given('node'), id);
       default:
         return undefined;
     }
@@ -82,16 +98,30 @@ export class DashboardApi {
   /** Handles `POST do`. Resolves to null if the body is not a valid action. */
   async act(action: unknown): Promise<unknown> {
     if (!isAction(action)) return null;
-    const asked = action as Action;
-    if (asked.kind === 'stop') {
-      const refusal = stopRefusal(await this.#process(asked.node, { kind: 'process', id: asked.id }));
-      if (refusal !== null) return refusal;
+    const context = { nodes: () => this.#nodes(), process: (node: string, id: string) => this.#process(node, id) };
+    try {
+      return await runProcess(this.#node.scheduler, (self) => runAction({ ...context, self }, action as Action));
+    } finally {
+      this.#cache.clear();
     }
-    return runProcess(this.#node.scheduler, (self) => runAction(self, asked, this.#collector.names));
+  }
+
+  /** Runs a query of the store. Rejects with a `StoreError`, also if the store is slow. */
+  #read<T>(read: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return runProcess(this.#node.scheduler, async (self) => {
+      const found = await within(read(self.signal), this.#node.scheduler.env, STORE_MS);
+      if (found === null)
+        throw new StoreError('timeout', 'not-applied', `The store has not answered within ${STORE_MS / 1000} s.`);
+      return found;
+    });
+  }
+
+  #nodes(): Promise<readonly ObservedNode[]> {
+    return this.#cache.get('cluster', () => this.#collector.poll(), 1);
   }
 
   async #cluster(from: string): Promise<ClusterResponse> {
-    const nodes = await this.#cache.get('cluster', () => this.#collector.poll(), 1);
+    const nodes = await this.#nodes();
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
     const isAvailable = nodes.some(
@@ -100,7 +130,16 @@ export class DashboardApi {
     const seenFrom = isAvailable ? from : (nodes.find(({ failure }) => failure === null)?.node ?? from);
     const status = this.#collector.statusOf(seenFrom);
     const advice = adviceFor(status, nodes, nowAtMs);
-    return { nowAtMs, seenFrom, status, advice, nodes, mayAct: this.#mayAct, boundsMs: DURATIONS_MS };
+    return {
+      nowAtMs,
+      seenFrom,
+      status,
+      advice,
+      nodes,
+      departures: mergeDepartures(nodes),
+      mayAct: this.#mayAct,
+      boundsMs: DURATIONS_MS,
+    };
   }
 
   async #trees(): Promise<TreesResponse> {
@@ -128,10 +167,12 @@ export class DashboardApi {
     };
   }
 
-  /** Resolves to null if the process has exited or its node does not respond. */
-  async #process(node: string, question: ProcessDetailQuery): Promise<ProcessResponse | null> {
+  /** Resolves to null if the process has exited. Rejects if its node is slow. */
+  async #process(node: string, id: string): Promise<ProcessResponse | null> {
     if (!this.#collector.names.includes(node)) return null;
-    const answer = await this.#collector.ask(node, question);
-    return answer.ok ? (answer.value as ProcessResponse | null) : null;
+    const answer = await this.#collector.ask<ProcessResponse[]>(node, { kind: 'process', id: id.slice(0, FIND_MAX) });
+    if (!answer.ok && answer.failure === 'timeout')
+      throw new StoreError('timeout', 'not-applied', `${node} does not respond.`);
+    return answer.ok ? (answer.value[0] ?? null) : null;
   }
 }

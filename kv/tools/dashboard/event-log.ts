@@ -12,13 +12,14 @@ import {
   type Pid,
   type SupervisorReport,
 } from '../../../runtime/index.ts';
-import { explainReason, subscribe } from '../../../runtime/internal.ts';
+import { explainReason, messageOf, subscribe } from '../../../runtime/internal.ts';
 import type { NodeEvent } from './api-types.ts';
 import { describeName } from './key-ids.ts';
 
 const EVENTS_MAX = 100;
 const TEXT_MAX = 300;
-const STACK_MAX = 6;
+const STACK_MAX = 12;
+const CAUSES_MAX = 4;
 /** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
 const CLI_NODE = /^quorate-.+-\d+-[\da-f]+@/;
 
@@ -41,11 +42,20 @@ export class EventLog {
   }
 
   add({ text, subject, ...line }: NewEvent): void {
-    this.#number += 1;
-    const blank = { isError: false, stack: [], supervisor: null, child: null, durationMs: null };
-    const cut = { subject: describeName(subject), text: text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text };
+    const blank = { isError: false, stack: [], causes: [], supervisor: null, child: null, durationMs: null };
+    const event = {
+      ...blank,
+      number: ++this.#number,
+      times: 1,
+      subject: describeName(subject),
+      text: cut(text),
+      ...line,
+    };
+    // A crash loop is counted, so that it does not push all other events out.
+    const position = this.#events.findIndex((one) => isRepeat(event, one));
+    const [earlier] = position < 0 ? [] : this.#events.splice(position, 1);
     // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
-    this.#events.push(structuredClone({ ...blank, number: this.#number, atMs: this.#now(), ...cut, ...line }));
+    this.#events.push(structuredClone({ ...event, atMs: this.#now(), times: 1 + (earlier?.times ?? 0) }));
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
   }
 
@@ -80,11 +90,13 @@ export class EventLog {
   #onCrash({ pid, registeredName, initialCall, reason, stack }: CrashReport): void {
     if (!this.#isOwn(pid)) return;
     const subject = registeredName?.name ?? initialCall;
+    const { text, error } = explainReason(reason);
     this.add({
       kind: 'crash',
       subject,
-      text: explainReason(reason).text,
+      text,
       stack: stack.slice(0, STACK_MAX),
+      causes: causesOf(error),
       isError: true,
     });
   }
@@ -106,6 +118,18 @@ export class EventLog {
     const text = ended ? `blocked its event loop for ${Math.round(durationMs)} ms` : 'is blocking its event loop';
     this.add({ kind: 'stall', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
   }
+}
+
+const cut = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text);
+
+function isRepeat(event: Omit<NodeEvent, 'atMs'>, earlier: NodeEvent): boolean {
+  const fields = ['kind', 'subject', 'text', 'supervisor', 'child'] as const;
+  return (event.kind === 'crash' || event.kind === 'child') && fields.every((name) => event[name] === earlier[name]);
+}
+
+export function causesOf(error: unknown, depth: number = CAUSES_MAX): string[] {
+  const cause = error instanceof Error && depth > 0 ? error.cause : undefined;
+  return cause === undefined ? [] : [cut(messageOf(cause)), ...causesOf(cause, depth - 1)];
 }
 
 const CONTEXT_TEXT: Readonly<Record<SupervisorReport['context'], string>> = {

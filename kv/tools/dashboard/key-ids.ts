@@ -1,6 +1,6 @@
 /** The display name and the id of a key. The id is the encoded key in base64url, so that it can be part of a URL. */
 import { createHash } from 'node:crypto';
-import { nameOf } from '../../../runtime/internal.ts';
+import { BadArgumentError, nameOf } from '../../../runtime/internal.ts';
 import { unwrapChecked, decodeKey, encodeKey } from '../../key.ts';
 import type { Key } from '../../paxos/messages.ts';
 
@@ -9,8 +9,6 @@ import type { Key } from '../../paxos/messages.ts';
  */
 const KEY_BYTES_MAX = 4096;
 const TOO_LONG = '~';
-
-export const TOO_LONG_TEXT: string = `The key has more than ${KEY_BYTES_MAX} bytes, so the dashboard can only list it.`;
 
 export const NAME_MAX = 200;
 
@@ -30,11 +28,13 @@ export function isTooLong(id: string): boolean {
   return id.startsWith(TOO_LONG);
 }
 
-/** @throws `bad_frame` if the id is malformed */
+/** @throws `bad_frame` if the id is malformed, and `badarg` if it is a hash */
 export function keyOfId(id: string): unknown {
   return decodeKey(encodedOfId(id));
 }
 
 export function encodedOfId(id: string): Key {
+  if (isTooLong(id))
+    throw new BadArgumentError(`The key has more than ${KEY_BYTES_MAX} bytes, so the dashboard can only list it.`);
   return Buffer.from(id, 'base64url').toString('latin1');
 }

@@ -165,11 +165,14 @@ function rowOf(process: LocalProcess, bytes: number): ObservedProcess {
 
 function detailOf(process: LocalProcess): ProcessResponse {
   const { messages, links, monitors, monitoredBy, trapExit } = process.info();
-  const some = (list: readonly unknown[]): string[] => list.slice(0, LIST_MAX).map((one) => describeValue(one, 200));
+  const some = (list: readonly unknown[], total = list.length): string[] => [
+    ...list.slice(0, LIST_MAX).map((one) => describeValue(one, 200)),
+    ...(total > LIST_MAX ? [`and ${total - LIST_MAX} more`] : []),
+  ];
   return {
     ...rowOf(process, bytesOf(process)),
     state: process.server === null ? null : describeValue(process.server.state, TEXT_MAX),
-    messages: some(messages),
+    messages: some(messages, process.mailCount),
     links: some(links),
     monitors: some(monitors),
     monitoredBy: some(monitoredBy),

@@ -22,6 +22,11 @@ export class QueryCache {
     this.#minTtlMs = minTtlMs;
   }
 
+  /** After an action, the results are outdated. */
+  clear(): void {
+    this.#entries.clear();
+  }
+
   /**
    * The result is kept for `ttlFactor` times the duration of the query. Pass 1 for a query that only waits for other
    * nodes.

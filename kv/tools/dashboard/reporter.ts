@@ -13,10 +13,11 @@ import type { Branch, NodeReport, ProcessResponse } from './api-types.ts';
 import { pidOf, queryProcesses, type ProcessRows, type Order } from './processes.ts';
 import type { EventLog } from './event-log.ts';
 import { QueryCache } from './query-cache.ts';
+import { isGreeting, REPORTER_NAME, type Greeting } from './roster.ts';
 import { treesOf } from './trees.ts';
 import { markInternal } from '../../servers/processes.ts';
 
-export const REPORTER: Atom = nameAtom('Quorate.Reporter');
+export const REPORTER: Atom = nameAtom(REPORTER_NAME);
 
 /** The number of processes that the dashboard lists. */
 const PROCESSES_MAX = 60;
@@ -35,7 +36,7 @@ export interface ProcessesQuery {
   readonly by: Order;
   readonly find: string;
 }
-export interface ProcessDetailQuery {
+interface ProcessDetailQuery {
   readonly kind: 'process';
   readonly id: string;
 }
@@ -45,7 +46,7 @@ type ReporterCall =
   | Call<ReportQuery, NodeReport | null>
   | Call<TreesQuery, readonly Branch[] | null>
   | Call<ProcessesQuery, ProcessRows | null>
-  | Call<ProcessDetailQuery, ProcessResponse | null>;
+  | Call<ProcessDetailQuery, readonly ProcessResponse[] | null>;
 
 const isOrder: Shape = (value) => value === 'mailbox' || value === 'memory';
 const isShort: Shape = (value) => isString(value) && (value as string).length <= FIND_MAX;
@@ -68,11 +69,12 @@ export interface ReporterArgs {
   readonly threads: () => Promise<readonly ThreadStats[]>;
   readonly eventLog: EventLog;
   readonly report: () => Promise<NodeReport>;
+  readonly onGreeting: (greeting: Greeting) => void;
 }
 
-class Reporter extends StoreServer<null, ReporterCall, never, ReporterArgs> {
+class Reporter extends StoreServer<null, ReporterCall, Greeting, ReporterArgs> {
   protected override readonly callShape: Shape = isQuery;
-  protected override readonly castShape: Shape = () => false;
+  protected override readonly castShape: Shape = isGreeting;
   #args!: ReporterArgs;
   #cache!: QueryCache;
   #scans = 0;
@@ -96,7 +98,8 @@ class Reporter extends StoreServer<null, ReporterCall, never, ReporterArgs> {
     return Next.noreply(null);
   }
 
-  protected override onCast(): CastResult<null> {
+  protected override onCast(greeting: Greeting): CastResult<null> {
+    this.#args.onGreeting(greeting);
     return Next.noreply(null);
   }
 
@@ -120,14 +123,14 @@ class Reporter extends StoreServer<null, ReporterCall, never, ReporterArgs> {
   }
 }
 
-async function findOne(self: Self, threads: readonly number[], id: string): Promise<ProcessResponse | null> {
+async function findOne(self: Self, threads: readonly number[], id: string): Promise<ProcessResponse[]> {
   const [thread, count] = id.split('.').map(Number);
-  if (pidOf(self.nodeAtom, id) === undefined || !threads.includes(thread as number)) return null;
+  if (pidOf(self.nodeAtom, id) === undefined || !threads.includes(thread as number)) return [];
   const found = await queryProcesses<ProcessResponse>(self, [thread as number], {
     kind: 'one',
     count: count as number,
   });
-  return found.rows.find((row) => row.id === id) ?? null;
+  return found.rows.filter((row) => row.id === id);
 }
 
 /** Starts the reporter under its own supervisor. Must be called on the thread that started the node. */

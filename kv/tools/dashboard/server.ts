@@ -5,7 +5,7 @@
  * Invariants:
  * - By default, the server listens on loopback, requires a token in the URL, and is read-only.
  * - Except for each node's event log, data is collected only when a browser requests it.
- * - Every string in a JSON response is truncated, and its control characters are escaped.
+ * - The control characters of every string in a JSON response are escaped. All but whole values are truncated.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
@@ -17,41 +17,15 @@ import {
   assertKnown,
   BadArgumentError,
   describeValue,
+  messageOf,
   plainText,
 } from '../../../runtime/internal.ts';
+import type { Dashboard, DashboardOptions } from '../../node/observer.ts';
 import { createBoundedServer, listenHttp } from '../../node/http.ts';
 import { StoreError } from '../../errors.ts';
 import { checkAccess, type AccessRules } from './access.ts';
 import { DashboardApi } from './api.ts';
 import { importPage } from './imports.ts';
-
-/** The options of `quorate.observe()`. An unknown or invalid option makes it reject with `badarg`. */
-export interface DashboardOptions {
-  /** The TCP port. The default is a free port, which `url` then contains. A port in use rejects with `port_in_use`. */
-  readonly port?: number;
-  /**
-   * The address to listen on. The default is `127.0.0.1`, which only this machine can reach. The server uses plain
-   * HTTP.
-   */
-  readonly host?: string;
-  /**
-   * Host names under which browsers may reach the dashboard, such as `['ops.example.com']`. IP addresses, `localhost`
-   * and `host` are always allowed. Any other name gets HTTP status 421, which prevents DNS rebinding.
-   */
-  readonly hosts?: readonly string[];
-  /**
-   * The secret in the URL: 16 to 200 letters, digits, `-` or `_`. The default is a new random token. With `false` there
-   * is no token, and every client that reaches the port has access.
-   */
-  readonly token?: string | false;
-  /** Allows the dashboard to stop processes, release locks, move singletons and run schedules. The default is false. */
-  readonly actions?: boolean;
-  /**
-   * Stops the dashboard when it is aborted. If that happens before the server listens, `observe` rejects with
-   * `aborted`.
-   */
-  readonly signal?: AbortSignal;
-}
 
 const NAMES: Readonly<Record<keyof DashboardOptions, true>> = {
   port: true,
@@ -81,21 +55,13 @@ function assertDashboardOptions(options: DashboardOptions): void {
   if (signal !== undefined && !(signal instanceof AbortSignal)) refuse('signal must be an AbortSignal');
 }
 
-/** A running dashboard server, as returned by `quorate.observe()`. It also stops when its node stops. */
-export interface Dashboard {
-  /** The URL to open in a browser. It contains the token, so treat it as a secret. */
-  readonly url: string;
-  /** Closes all connections and resolves when the port is released. It never rejects, and can be called again. */
-  stop(): Promise<void>;
-  /** Calls `stop()`, for `await using`. */
-  [Symbol.asyncDispose](): Promise<void>;
-}
-
 const LOOPBACK = '127.0.0.1';
-/** The maximum length of a string in a response. It exceeds that of a key id and of a displayed value. */
+/** The maximum length of a string in a response. It exceeds that of a key id. */
 const TEXT_MAX = 32_000;
+const WHOLE_FIELDS: readonly string[] = ['fullText', 'json'];
 const TOKEN_BYTES = 18;
-const BODY_BYTES_MAX = 64 * 1024;
+/** The state of an actor as indented JSON must fit. */
+const BODY_BYTES_MAX = 2 * 1024 * 1024;
 
 const TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
@@ -139,11 +105,9 @@ export async function startDashboard(
   const answers = new DashboardApi(node, first, mayAct);
   const server = await createBoundedServer((request, response) => {
     serve(request, response, { rules, answers, files: PAGE_FILES }).catch((error: unknown) =>
-      hasCode(error, 'bad_frame')
-        ? respond(response, 400, 'text', 'Invalid key id.\n')
-        : respond(response, 500, 'text', `${String(error)}\n`),
+      respondToError(response, error),
     );
-  });
+  }, BODY_BYTES_MAX);
   await listenHttp(server, 'observe', { port, host });
   const { port: actual } = server.address() as { readonly port: number };
   const stop = (): Promise<void> =>
@@ -180,6 +144,10 @@ async function serve(
   const access = checkAccess(request, rules);
   if (!access.ok) return respond(response, access.status, 'text', `${access.text}\n`);
   const { path, query } = access;
+  // The location is relative, so that it keeps the prefix of a reverse proxy.
+  if (path === null) return respond(response.setHeader('location', `${rules.token}/`), 308, 'text', '');
+  // The page asks whether the last part of its URL is the token, which a proxy may have added instead.
+  if (path === 'data/is-token') return respond(response, 200, 'json', String(query.get('part') === rules.token));
   if (request.method === 'POST') {
     const done = path === 'do' ? await answers.act(await readJson(request)) : null;
     if (done === null) return respond(response, 400, 'text', 'Unknown action.\n');
@@ -192,12 +160,21 @@ async function serve(
   respond(response, 200, 'json', JSON.stringify(await found, sanitize));
 }
 
+function respondToError(response: ServerResponse, error: unknown): void {
+  if (hasCode(error, 'bad_frame')) return respond(response, 400, 'text', 'Invalid key id.\n');
+  const status =
+    hasCode(error, 'badarg') || hasCode(error, 'invalid_value') ? 400 : error instanceof StoreError ? 503 : 500;
+  respond(response, status, 'text', `${plainText(messageOf(error), TEXT_MAX)}\n`);
+}
+
 /**
  * Truncates untrusted strings and escapes control characters, so that a string cannot flood or reorder the page's text.
  */
-function sanitize(_name: string, value: unknown): unknown {
+function sanitize(name: string, value: unknown): unknown {
   if (typeof value !== 'string') return value;
-  const lines = (value.length > TEXT_MAX ? `${value.slice(0, TEXT_MAX)}…` : value).split('\n');
+  const lines = (
+    value.length > TEXT_MAX && !WHOLE_FIELDS.includes(name) ? `${value.slice(0, TEXT_MAX)}…` : value
+  ).split('\n');
   return lines.map((line) => plainText(line, Infinity)).join('\n');
 }
 

@@ -2,55 +2,75 @@
  * The dashboard's components on each node: the event log, the reporter, and the HTTP servers of `quorate.observe()`.
  * This file also builds the node's report from the metrics that the node collects anyway.
  */
-import type { LocalNode, ThreadStats } from '../../../runtime/index.ts';
-import { logTextOf, runProcess, type LogLine } from '../../../runtime/internal.ts';
+import { logTextOf, realEnv, runProcess, type LogLine } from '../../../runtime/internal.ts';
 import type { ProposerMetrics } from '../../bucket/proposer/proposer-server.ts';
+import { schedulesAt } from '../../coordination/cron/cron.ts';
 import { CONDITIONS } from '../../membership/log-messages.ts';
 import { isAnswered, type ClusterStatus } from '../../membership/status.ts';
-import type { BucketReport, NodeEvent, NodeReport, OperationReport, PeerReport, StoreStatus } from './api-types.ts';
+import type { Metrics } from '../../node/metrics.ts';
+import type { Dashboard, DashboardOptions, Observed, Observer } from '../../node/observer.ts';
+import type { ActorTypeReport, BucketReport, NodeReport, OperationReport, StoreStatus } from './api-types.ts';
 import { EventLog } from './event-log.ts';
-import { startDashboard, type DashboardOptions, type Dashboard } from './server.ts';
+import { startDashboard } from './server.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
+import { ownOsProcess, Roster } from './roster.ts';
 
-export class DashboardService {
-  readonly #node: LocalNode;
+export class DashboardService implements Observer {
+  readonly #observed: Observed;
   readonly #eventLog: EventLog;
-  readonly #measure: () => Promise<Measured>;
-  readonly #reasons: () => readonly Reason[];
   readonly #dashboards: Set<Dashboard> = new Set();
+  /** Null until the reporter runs. A simulated node has none, because it has no host and no OS process of its own. */
+  #roster: Roster | null = null;
+  #status: ClusterStatus | null = null;
   #isStopped = false;
 
-  constructor(node: LocalNode, measure: () => Promise<Measured>, reasons: () => readonly Reason[]) {
-    this.#node = node;
-    this.#measure = measure;
-    this.#reasons = reasons;
+  constructor(observed: Observed) {
+    const { node } = observed;
+    this.#observed = observed;
     this.#eventLog = new EventLog(node, () => node.scheduler.env.systemTime());
   }
 
-  start(threads: ReporterArgs['threads']): Promise<void> {
-    const reporter = { threads, eventLog: this.#eventLog, report: () => this.#report() };
-    return runProcess(this.#node.scheduler, (self) => startReporter(self, reporter));
+  async start(): Promise<void> {
+    const { node, threads } = this.#observed;
+    const roster = new Roster(node);
+    const reporter: ReporterArgs = {
+      threads,
+      eventLog: this.#eventLog,
+      report: () => this.#report(),
+      onGreeting: (greeting) => roster.onGreeting(greeting),
+    };
+    await runProcess(node.scheduler, (self) => startReporter(self, reporter));
+    if (node.scheduler.env === realEnv) this.#roster = roster;
+    if (this.#status !== null) this.onStatus(this.#status);
   }
 
   async #report(): Promise<NodeReport> {
-    const node = this.#node.name;
-    const nowAtMs = this.#node.scheduler.env.systemTime();
-    return nodeReport(await this.#measure(), {
-      node,
-      nowAtMs,
-      reasons: this.#reasons(),
+    const { node, measure, reasons } = this.#observed;
+    return nodeReport(await measure(), {
+      node: node.name,
+      nowAtMs: node.scheduler.env.systemTime(),
+      reasons: reasons(),
       events: this.#eventLog.events,
+      schedules: schedulesAt(node.scheduler),
+      departures: this.#roster?.departures ?? [],
     });
+  }
+
+  onStatus(status: ClusterStatus): void {
+    this.#status = status;
+    if (!this.#isStopped) this.#roster?.onStatus(status);
   }
 
   /** Adds a line of the node's log to the event log. */
   onLog([level, text, fields]: LogLine): void {
+    if (fields.code === 'lease_expired') this.#roster?.onLeaseExpired(String(fields['peer']));
     // Quorum changes are skipped, because the dashboard's header shows the quorum.
     if (!('hasQuorum' in fields)) this.#eventLog.add({ kind: 'log', subject: '', text, isError: level === 'error' });
   }
 
   async serve(options: DashboardOptions): Promise<Dashboard> {
-    const page = await startDashboard(this.#node, () => this.#node.name, options);
+    const { node } = this.#observed;
+    const page = await startDashboard(node, () => node.name, options);
     this.#dashboards.add(page);
     if (this.#isStopped) await page.stop();
     return page;
@@ -58,31 +78,19 @@ export class DashboardService {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#roster?.sayGoodbye();
     await Promise.all(Array.from(this.#dashboards, (page) => page.stop()));
   }
 }
 
-type MeasuredBucket = ProposerMetrics & { readonly bucket: string };
-
-/** The part of the result of `quorate.metrics()` that a report needs. */
-export interface Measured {
-  readonly cluster: ClusterStatus | null;
-  readonly threads: readonly ThreadStats[];
-  readonly peers: readonly PeerReport[];
-  readonly buckets: readonly MeasuredBucket[];
-}
-
-export interface Reason {
+interface Reason {
   readonly code: string;
   readonly message: string;
 }
 
-interface ReportContext {
-  readonly node: string;
-  readonly nowAtMs: number;
+interface ReportContext extends Pick<NodeReport, 'node' | 'nowAtMs' | 'events' | 'schedules' | 'departures'> {
   /** The node's health reasons: the conditions of the cluster, or why the store cannot report them. */
   readonly reasons: readonly Reason[];
-  readonly events: readonly NodeEvent[];
 }
 
 /** The kinds of operations that applications request. The other kinds are the store's background work. */
@@ -90,19 +98,40 @@ const REQUEST_KINDS = ['put', 'read', 'change'] as const;
 /** The successful outcomes. `applied` means that the operation took effect and the key has changed again since. */
 const DONE: readonly string[] = ['ok', 'applied'];
 
-function nodeReport({ cluster, threads, peers, buckets }: Measured, { reasons, ...moment }: ReportContext): NodeReport {
+function nodeReport(metrics: Metrics, { reasons, ...moment }: ReportContext): NodeReport {
+  const { cluster, threads, peers, buckets } = metrics;
   return {
     ...moment,
     startedAtMs: moment.nowAtMs - process.uptime() * 1000,
-    osProcess: { pid: process.pid, node: process.version },
+    osProcess: ownOsProcess(),
+    nodeVersion: process.version,
     threads: threads.map(({ exits, queuedBytes: _queuedBytes, ...own }) => ({ ...own, crashed: exits.crashed })),
     peers,
     buckets: buckets.map(bucketReport),
+    actorTypes: actorTypeReports(metrics),
+    links: cluster?.links ?? {},
     status: cluster === null ? null : storeStatus(cluster, reasons),
   };
 }
 
-function bucketReport({ bucket, keys, tombstones, operations }: MeasuredBucket): BucketReport {
+function actorTypeReports({ actors, runs }: Metrics): ActorTypeReport[] {
+  return actors.map(({ type, activeActors, backloggedActors, oldestMessageMs, parkedActors }) => {
+    const own = runs.filter(({ kind, name }) => kind !== 'cron' && name === type);
+    const sum = (outcome: string): number =>
+      own.reduce((all, one) => all + (one.outcome === outcome ? one.count : 0), 0);
+    return {
+      type,
+      activeActors,
+      backloggedActors,
+      oldestMessageMs,
+      parkedActors,
+      done: sum('done'),
+      failed: sum('failed'),
+    };
+  });
+}
+
+function bucketReport({ bucket, keys, tombstones, operations }: Metrics['buckets'][number]): BucketReport {
   return {
     bucket,
     keys: keys - tombstones,
@@ -121,9 +150,10 @@ function operationReport(kind: OperationReport['kind'], operations: ProposerMetr
 }
 
 function storeStatus(status: ClusterStatus, reasons: readonly Reason[]): StoreStatus {
-  const { cluster, backend = null, connected, clusterSize, configuration, nonVoters, buckets } = status;
+  const { cluster, connected, clusterSize, configuration, nonVoters, buckets } = status;
+  const mode = status.backend ?? (status.isLocal === true ? 'local' : 'paxos');
   const warnings = status.warnings.map((warning) => ({ code: warning.code, message: logTextOf(CONDITIONS, warning) }));
   const conditions = [...reasons, ...warnings].map(({ code, message }) => ({ code, text: message }));
   const hasQuorum = isAnswered(status);
-  return { cluster, backend, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
+  return { cluster, mode, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
 }

@@ -1,7 +1,8 @@
 /** `quorate/fastify`: a plugin that ties a node to the lifecycle of a Fastify application. */
 import type {} from 'fastify';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
-import { startQuorate, type Quorate } from '../../node/quorate.ts';
+import type { Quorate } from '../../node/quorate.ts';
+import { startQuorate } from '../start.ts';
 
 // The compiler ignores this in a project without Fastify.
 declare module 'fastify' {

@@ -1,7 +1,8 @@
 /** `quorate/nestjs`: a module that runs a node, and a decorator that makes a `@Cron` method run once per tick. */
 import { invalidArgument } from '../../coordination/error-messages.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
-import { startQuorate, type Quorate } from '../../node/quorate.ts';
+import type { Quorate } from '../../node/quorate.ts';
+import { startQuorate } from '../start.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
 import { claimTick } from './claim-tick.ts';
 import { latestTick, type CronMetadata } from './nestjs-ticks.ts';

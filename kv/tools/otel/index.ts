@@ -2,7 +2,7 @@
  * `quorate/otel`: OpenTelemetry metrics, under the same names as in `metricsText()`, and traces across nodes. The
  * application passes in its own meter and API, so this module depends on no OpenTelemetry package.
  */
-import { familiesOf } from '../../node/metric-families.ts';
+import { familiesOf, NO_METRICS } from '../../node/metric-families.ts';
 import type { Quorate } from '../../node/quorate.ts';
 
 export { continueTrace, traceCalls, type TracingApi } from './spans.ts';
@@ -19,6 +19,8 @@ interface Observer<Instrument> {
 export interface ObservingMeter<Instrument> {
   /** Creates the instrument for a metric that only increases. */
   createObservableCounter(name: string, options: Description): Instrument;
+  /** Creates the instrument for a part of a histogram. */
+  createObservableUpDownCounter(name: string, options: Description): Instrument;
   /** Creates the instrument for a metric that can increase and decrease. */
   createObservableGauge(name: string, options: Description): Instrument;
   /** Registers the callback that reports the values of `instruments` at each collection. */
@@ -35,11 +37,17 @@ export interface ObservingMeter<Instrument> {
 
 const NO_ANSWER_SECONDS = 1;
 const HISTOGRAM_PARTS = ['_bucket', '_sum', '_count'];
+/** Prometheus exporters append `_total` to the name of a monotonic counter, which would rename a histogram's parts. */
+const CREATORS = {
+  gauge: 'createObservableGauge',
+  counter: 'createObservableCounter',
+  histogram: 'createObservableUpDownCounter',
+} as const;
 
 /**
  * Reports the node's metrics to `meter` at every collection, until the node stops or the returned function is called.
  *
- * - A histogram is reported as three counters: `..._bucket` with the attribute `le`, `..._sum` and `..._count`.
+ * - A histogram is reported as three up-down counters: `..._bucket` with the attribute `le`, `..._sum` and `..._count`.
  *   OpenTelemetry histograms accept only individual measurements.
  * - A peer that takes more than a second to answer is reported with a round-trip time of 1 s.
  * - The gauges of a peer that has disconnected are reported as 0.
@@ -49,14 +57,9 @@ export function observeMetrics<Instrument>(
   meter: ObservingMeter<Instrument>,
 ): () => void {
   const instruments = new Map<string, Instrument>();
-  for (const { name, type, help: description } of familiesOf({ cluster: null, threads: [], peers: [], buckets: [] })) {
+  for (const { name, type, help: description } of familiesOf(NO_METRICS)) {
     for (const suffix of type === 'histogram' ? HISTOGRAM_PARTS : ['']) {
-      const full = name + suffix;
-      const instrument =
-        type === 'gauge'
-          ? meter.createObservableGauge(full, { description })
-          : meter.createObservableCounter(full, { description });
-      instruments.set(full, instrument);
+      instruments.set(name + suffix, meter[CREATORS[type]](name + suffix, { description }));
     }
   }
   const all = [...instruments.values()];

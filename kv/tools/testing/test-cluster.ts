@@ -10,7 +10,7 @@
 import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
-import { startQuorate } from '../../node/quorate.ts';
+import { startQuorate } from '../start.ts';
 import { VirtualClock, nextTurn } from './virtual-clock.ts';
 import { assertMs, checkOptions, type CheckedOptions, type TestClusterOptions } from './options.ts';
 import { replaceGlobals } from './node-globals.ts';

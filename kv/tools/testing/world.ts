@@ -4,7 +4,8 @@
  */
 import type { Exit } from '../../../runtime/index.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
-import type { Quorate, startQuorate } from '../../node/quorate.ts';
+import type { Quorate } from '../../node/quorate.ts';
+import type { startQuorate } from '../start.ts';
 import { VirtualClock } from './virtual-clock.ts';
 import { Journal } from './journal.ts';
 import { Incarnation, type Machine } from './incarnation.ts';

@@ -102,7 +102,7 @@ test('a call that changes nothing writes nothing', () =>
     await on(other).add(0);
     assert.deepEqual(await readRegister(other), before);
     await on(other).add();
-    assert.notEqual((await readRegister(other))?.version, before?.version);
+    assert.notEqual((await readRegister(other)).version, before.version);
   }));
 
 test('a partitioned owner answers no read after another node has taken over', () =>
@@ -162,14 +162,14 @@ test('a throw rolls back state and timers, reaches the caller with all fields, a
   });
 });
 
-test('an error that is too large to store reaches the caller shortened, with its name', () => {
+test('an error that is too large to store reaches the caller shortened, with its other fields', () => {
   class Verbose extends Counter {
     fail(): void {
-      throw new RangeError('x'.repeat(2 * 1024 * 1024));
+      throw Object.assign(new RangeError('x'.repeat(2 * 1024 * 1024)), { cause: () => 1, seat: 7 });
     }
   }
   return simulateActors(Verbose, { nodes: 1 }, ({ cluster, on }) =>
-    assert.rejects(on(cluster.nodes[0]).fail(), { name: 'RangeError', message: /^x{100,10000}$/ }),
+    assert.rejects(on(cluster.nodes[0]).fail(), { name: 'RangeError', seat: 7, message: /^x{100,10000}$/ }),
   );
 });
 
@@ -180,6 +180,10 @@ test('calls run while a write is in flight, and no reply or watch reveals them b
     const watching = owner.run(async () => {
       for await (const { count } of subjects.watch('a')) if (count > 0) return void seen.push(count);
     });
+    // The first run of a method shows that it does not wait for anything.
+    await on(owner).add(0);
+    await on(owner).read();
+    runs.length = 0;
     await cluster.advance(100);
     cluster.cut(owner);
     const calls = [];

@@ -1,17 +1,20 @@
 /** Fixtures and helpers for the tests of durable actors. */
-import { prefixOf, type Versioned } from '../../../kv/backends/registers.ts';
+import {
+  listRegisters,
+  rangeOf,
+  selectorOf,
+  type Registers,
+  type RegisterState,
+} from '../../../kv/backends/registers.ts';
 import { actorKey } from '../../../kv/actors/record.ts';
-import { registersAt } from '../../../kv/coordination/remote-registers.ts';
+import { currentScheduler } from '../../../kv/calls/scheduler.ts';
+import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import type { ActorCallOptions, ActorClass, Actors, ActorsOptions, ActorStub } from '../../../kv/index.ts';
-import {
-  simulate,
-  type TestCluster,
-  type TestClusterOptions,
-  type TestNode,
-} from '../../../kv/tools/testing/index.ts';
+import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../kv/tools/testing/index.ts';
 import { innerOf } from '../../../runtime/internal.ts';
-import { sleep } from '../coordination/singletons/kit.ts';
+import type { LogRecorder } from '../../kit/log.ts';
+import { recordLog, sleep } from '../coordination/singletons/kit.ts';
 
 export const TYPE = 'subject';
 
@@ -51,6 +54,48 @@ export class Counter extends Actor {
   }
 }
 
+/** Notes the items of its messages in the order in which they commit. */
+export class Journal extends Actor {
+  state = { items: [] as unknown[] };
+
+  note(item: unknown): void {
+    recordRun(String(item), this.callId);
+    this.state.items.push(item);
+  }
+
+  async noteSlowly(item: unknown, ms: number): Promise<void> {
+    this.note(item);
+    await sleep(ms);
+  }
+
+  /** Throws in its first runs, after it has changed the state. */
+  noteAfterFailures(item: string, failures: number): void {
+    this.note(item);
+    if (labels().filter((label) => label === item).length <= failures) throw new RangeError(`${item} failed`);
+  }
+
+  forward(to: string, items: readonly unknown[], isThrowing = false): void {
+    for (const item of items) void simulated<Journal>().send(to).note(item);
+    if (isThrowing) throw new RangeError('after the sends');
+  }
+
+  remove(): void {
+    this.destroy();
+  }
+}
+
+let latest: unknown;
+
+/** The handle of the simulated type, for the methods of its actors. */
+export function simulated<A extends Actor>(): Actors<A> {
+  return latest as Actors<A>;
+}
+
+/** The committed items of a `Journal`. It must be called on a node. */
+export async function itemsOf(key = 'a'): Promise<unknown[]> {
+  return (await simulated<Journal>().peek(key))?.items ?? [];
+}
+
 export interface ActorFixture<A extends Actor> {
   readonly cluster: TestCluster;
   readonly subjects: Actors<A>;
@@ -60,15 +105,17 @@ export interface ActorFixture<A extends Actor> {
   readonly byRole: (key?: string) => Promise<[owner: TestNode, other: TestNode, third: TestNode]>;
 }
 
+type OptionsFor<A> = ActorsOptions<keyof ActorStub<NoInfer<A>> & string>;
+
 /** Runs the test on a simulated cluster whose nodes all host the class. The default key is `a`. */
 export function simulateActors<A extends Actor>(
   Class: ActorClass<A>,
-  options: Omit<TestClusterOptions, 'program'> & { readonly actors?: ActorsOptions },
+  options: Omit<TestClusterOptions, 'program'> & { readonly actors?: OptionsFor<A> },
   body: (scene: ActorFixture<A>) => Promise<void>,
 ): Promise<void> {
   const { actors: actorsOptions, ...clusterOptions } = options;
   let subjects: Actors<A>;
-  const program = (): void => void (subjects = actors(TYPE, Class, actorsOptions));
+  const program = (): void => void (latest = subjects = actors(TYPE, Class, actorsOptions));
   return simulate({ ...clusterOptions, program }, async (cluster) => {
     const on: ActorFixture<A>['on'] = (node, key = 'a', callOptions = {}) =>
       stubOn(node, subjects.get(key, callOptions));
@@ -83,24 +130,43 @@ export function simulateActors<A extends Actor>(
   });
 }
 
+export interface NodeFixture {
+  readonly registers: Registers;
+  readonly log: LogRecorder;
+}
+
+/** Runs the test as a process on a single simulated node, where `sleep` advances the time. */
+export function onOneNode<A extends Actor>(
+  Class: ActorClass<A>,
+  options: OptionsFor<A>,
+  body: (subjects: Actors<A>, fixture: NodeFixture) => Promise<void>,
+): Promise<void> {
+  return simulateActors(Class, { nodes: 1, storage: 'memory', actors: options }, ({ cluster, subjects }) =>
+    cluster.nodes[0].run(() => body(subjects, { registers: registersAt(currentScheduler()), log: recordLog(cluster) })),
+  );
+}
+
 function stubOn<Stub extends object>(node: TestNode, stub: Stub): Stub {
   const methods = Object.entries(stub) as [string, (...args: unknown[]) => unknown][];
   const bound = methods.map(([name, method]) => [name, (...args: unknown[]) => node.run(() => method(...args))]);
   return Object.fromEntries(bound) as Stub;
 }
 
-export function readRegister(node: TestNode, key = 'a'): Promise<Versioned | null> {
+export function readRegister(node: TestNode, key = 'a'): Promise<RegisterState> {
   return node.run((self) => registersAt(innerOf(self).scheduler).read(actorKey(TYPE, key)));
 }
 
-/** Counts the registers of actors and of their wake-ups. */
-export function countRegisters(node: TestNode): Promise<number> {
-  return node.run(async (self) => {
-    const found = [];
-    for (const space of ['$actor', '$wakeup'])
-      for await (const { key } of registersAt(innerOf(self).scheduler).list(prefixOf(space))) found.push(key);
-    return found.length;
-  });
+/** Counts the registers of actors by their space, and leaves out the empty spaces. It must be called on a node. */
+export async function countBySpace(): Promise<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (const space of ['$actor', '$wakeup', '$page', '$mail'])
+    for await (const _ of listRegisters(registersAt(currentScheduler()), rangeOf(selectorOf(space))))
+      counts[space] = (counts[space] ?? 0) + 1;
+  return counts;
+}
+
+export async function countRegisters(node: TestNode): Promise<number> {
+  return Object.values(await node.run(countBySpace)).reduce((sum, count) => sum + count, 0);
 }
 
 export function keysUpTo(count: number): string[] {

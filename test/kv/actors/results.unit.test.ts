@@ -4,12 +4,21 @@ import { test } from 'node:test';
 import type { ActorCall } from '../../../kv/actors/messages.ts';
 import { ResultLog } from '../../../kv/actors/results.ts';
 import { encodeValue } from '../../../kv/key.ts';
+import { termToText } from '../../../runtime/internal.ts';
 import { streamOf } from '../../../kv/tools/testing/random.ts';
 
 const START_MS = 1_700_000_000_000;
 
 function callWith(fields: Partial<ActorCall>): ActorCall {
-  return { method: 'add', session: 's', number: 1, doneBelow: 1, sentAtMs: START_MS, ...fields } as ActorCall;
+  return {
+    method: 'add',
+    args: termToText([]),
+    session: 's',
+    number: 1,
+    doneBelow: 1,
+    sentAtMs: START_MS,
+    ...fields,
+  } as ActorCall;
 }
 
 function bytesOf(log: ResultLog, nowMs: number): number {
@@ -33,29 +42,22 @@ for (const { name, sessions, bytesMax, stepMs } of LOADS)
     for (let step = 1; step <= 1500; step++) {
       // Calls arrive out of order, from callers whose clocks differ.
       const [number, sentAtMs] = [step + (step % 2 === 0 ? -1 : 1), (nowMs += below(2 * stepMs)) - below(100)];
-      const identity = { session: `s${below(sessions)}`, number, idempotencyKey: `k${step}` };
-      const call = callWith({ ...identity, doneBelow: number - below(2000) - 500, sentAtMs, firstSentAt: sentAtMs });
+      const identity = { session: `s${below(sessions)}`, number };
+      const call = callWith({ ...identity, doneBelow: number - below(2000) - 500, sentAtMs });
       const outcome = `r${step}`.padEnd(below(bytesMax));
       log.add(call, outcome);
-      log.addByKey(call, outcome, nowMs);
       ran.push([call, outcome]);
       if (below(5) === 0) log = new ResultLog(log.toStored(nowMs));
       if (step % 500 !== 0) continue;
-      assert.ok(bytesOf(log, nowMs) < 230 * 1024);
-      for (const [earlier, stored] of ran)
-        for (const found of [log.find(earlier), log.findByKey(earlier, nowMs)])
-          assert.ok(found === null || found === stored);
+      assert.ok(bytesOf(log, nowMs) < 150 * 1024);
+      for (const [earlier, stored] of ran) assert.equal(log.find(earlier) ?? stored, stored);
+      assert.ok(ran.every(([earlier]) => log.find(earlier) !== undefined));
     }
     assert.ok(
       ran.some(([call]) => log.find(call) === null),
       'No result was evicted.',
     );
-    assert.ok(
-      ran.some(([call]) => log.findByKey(call, nowMs) === null),
-      'No key was evicted.',
-    );
-    const fresh = callWith({ session: 'new', idempotencyKey: 'new', sentAtMs: nowMs + 1, firstSentAt: nowMs + 1 });
-    assert.deepEqual([log.find(fresh), log.findByKey(fresh, nowMs)], [undefined, undefined]);
+    assert.equal(log.find(callWith({ session: 'new', sentAtMs: nowMs + 1 })), undefined);
   });
 
 test('a caller that awaits its calls occupies one result', () => {
@@ -67,10 +69,4 @@ test('a caller that awaits its calls occupies one result', () => {
     calls.map((call) => stored.find(call)),
     [...Array<null>(99).fill(null), 'r99'],
   );
-});
-
-test('an idempotency key is too old after 24 hours, even if the log was deleted', () => {
-  const call = callWith({ idempotencyKey: 'order', firstSentAt: START_MS });
-  const answers = [23, 24].map((hours) => new ResultLog().findByKey(call, START_MS + hours * 3_600_000));
-  assert.deepEqual(answers, [undefined, null]);
 });

@@ -140,7 +140,7 @@ test('a timer that sets itself again before the clock advances has a new call id
   });
 });
 
-test('a timer does not run if onActivate cancels or replaces it', () => {
+test('a due timer runs although onActivate replaces it, and does not run if onActivate cancels it', () => {
   class Revising extends Alarm {
     onActivate(): void {
       if (this.cancelTimer('old') && this.key === 'replace') this.set('old', 100, 'replacement');
@@ -149,7 +149,26 @@ test('a timer does not run if onActivate cancels or replaces it', () => {
   return simulateActors(Revising, { nodes: 1, actors: { idleMs: 500 } }, async ({ cluster, on }) => {
     for (const key of ['cancel', 'replace']) await on(cluster.nodes[0], key).set('old', 2000);
     await cluster.advance(5000);
-    assert.deepEqual(labels(), ['replacement']);
+    assert.deepEqual(labels(), ['old', 'replacement']);
+  });
+});
+
+test('a periodic timer that onActivate sets runs once per period, also if the actor sleeps in between', () => {
+  class Polling extends Counter {
+    onActivate(): void {
+      this.after('poll', 10_000, 'poll');
+    }
+
+    poll(): void {
+      this.add();
+      if (this.key === 'sets itself') this.after('poll', 10_000, 'poll');
+    }
+  }
+  return simulateActors(Polling, { nodes: 1, actors: { idleMs: 500 } }, async ({ cluster, on }) => {
+    const stubs = ['sets itself', 'relies on onActivate'].map((key) => on(cluster.nodes[0], key));
+    for (const stub of stubs) await stub.read();
+    await cluster.advance(45_000);
+    for (const stub of stubs) assert.equal(await stub.read(), 4);
   });
 });
 

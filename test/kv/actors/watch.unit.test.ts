@@ -41,6 +41,18 @@ test('a watch activates nothing, gives each watcher a copy, and skips to the lat
     });
   }));
 
+test('ending a watch ends its pending next', () =>
+  simulateActors(Counter, { nodes: 1 }, ({ cluster, subjects }) =>
+    cluster.nodes[0].run(async () => {
+      const ended = { done: true, value: undefined };
+      const watch = subjects.watch('a');
+      await watch.next();
+      assert.deepEqual(await Promise.all([watch.next(), watch.return()]), [ended, ended]);
+      const unread = subjects.watch('a');
+      assert.deepEqual(await Promise.all([unread.next(), unread.return()]), [ended, ended]);
+    }),
+  ));
+
 test('keys lists the actors of one type that have state, whether or not they sleep', () =>
   simulateActors(Counter, { actors: { idleMs: 1000 } }, async ({ cluster, subjects, on }) => {
     const [n1, n2] = cluster.nodes;

@@ -2,7 +2,7 @@
 import { PaxosRegisters } from '../../../kv/backends/paxos.ts';
 import type { Registers } from '../../../kv/backends/registers.ts';
 import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
-import { registersAt } from '../../../kv/coordination/remote-registers.ts';
+import { registersAt } from '../../../kv/coordination/registers.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { withWorld } from '../kit/lease-world.ts';
 import { describeContract, type WithStore } from './contract.ts';

@@ -7,7 +7,7 @@ import { writeKeysPage } from '../../../kv/bucket/listing-pages.ts';
 import { PaxosKV } from '../../../kv/index.ts';
 import { firstConfig } from '../../../kv/membership/config.ts';
 import type { Member } from '../../../kv/paxos/messages.ts';
-import { SHARDS } from '../../../kv/storage/keys/shards.ts';
+import { ALL_KEYS } from '../../../kv/order.ts';
 import { Table } from '../../../kv/storage/table.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { GenServer, type From } from '../../../supervisors/index.ts';
@@ -26,7 +26,7 @@ test('a member catches up from another member if a key listing is malformed', (t
     for (const [name, key] of Object.entries(listed)) {
       const other = await cluster.stranger(name);
       t.after(() => other.stop());
-      const part = writeKeysPage({ next: SHARDS, entries: [[key, CHOSEN]] }, null);
+      const part = writeKeysPage({ next: ALL_KEYS.to, entries: [[key, CHOSEN]] });
       other.spawn(async (self) => GenServer.reply(((await self.receive()) as From[])[1] as From, part), {
         name: 'PaxosKV.Acceptor',
       });

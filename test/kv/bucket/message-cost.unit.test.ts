@@ -6,14 +6,15 @@ import { readKeysPage } from '../../../kv/bucket/listing-pages.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import { FIRST_ROUND_MAX, firstConfig } from '../../../kv/membership/config.ts';
 import { assertVersion, readConfig } from '../../../kv/membership/messages.ts';
+import { ALL_KEYS } from '../../../kv/order.ts';
 import { ROUND_MAX } from '../../../kv/storage/fields.ts';
 import { assertKey } from '../../../kv/storage/storable.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
 
 test('a list with millions of elements is refused before it is decoded', () => {
-  assert.equal(readKeysPage(new Uint8Array(1 + 4 * 1000).fill(1, 0, 1)).entries.length, 1000);
-  assert.throws(() => readKeysPage(new Uint8Array(1 + 4 * 3_000_000).fill(1, 0, 1)), { code: 'bad_frame' });
+  assert.equal(readKeysPage(new Uint8Array(2 + 4 * 1000).fill(1, 0, 2), ALL_KEYS).entries.length, 1000);
+  assert.throws(() => readKeysPage(new Uint8Array(2 + 4 * 3_000_000).fill(1, 0, 2), ALL_KEYS), { code: 'bad_frame' });
   assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);
   assert.equal(readLearned(Buffer.alloc(2 * 3_000_000, 2), Boolean).list.length, 0);
 });

@@ -85,7 +85,7 @@ for (const end of ['resigns', 'is killed', 'crashes with its node', 'stops with 
       else if (end === 'is killed') await n2.run((self) => self.exit(pid, Exit.kill));
       else if (end === 'crashes with its node') cluster.crash(n1);
       else await cluster.stop(n1);
-      await cluster.advance(end === 'crashes with its node' ? 1.2 * TIMES.leaseMs : 200);
+      await cluster.advance(end.endsWith('its node') ? 1.2 * TIMES.leaseMs : 200);
       for (const node of observers) assert.equal(await currentOn(node), null);
       assert.deepEqual(valuesOf(await observeOn(n2)), [null]);
       await lead(n2, 'b');

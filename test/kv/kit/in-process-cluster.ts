@@ -148,8 +148,9 @@ export class InProcessCluster {
     return `n${number}@127.0.0.1`;
   }
 
+  /** Also ends the nodes whose locks are still in use, as the exit of their OS processes would. */
   async end(): Promise<void> {
-    await Promise.all([...this.#nodes.values()].map((node) => node.stop()));
+    await Promise.all([...this.#nodes.values()].map((one) => one.stop().then(() => one.node.stop())));
   }
 }
 

@@ -2,7 +2,15 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { PaxosRegisters } from '../../../kv/backends/paxos.ts';
-import type { RegisterKey, Registers } from '../../../kv/backends/registers.ts';
+import {
+  listRegisters,
+  rangeOf,
+  type RegisterKey,
+  type Registers,
+  type Swapped,
+} from '../../../kv/backends/registers.ts';
+import { ThreadRegisters } from '../../../kv/backends/thread-registers.ts';
+import type { Selector } from '../../../kv/selector.ts';
 import { LEASE_PREFIX } from '../../../kv/coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
 import {
@@ -141,10 +149,10 @@ export class LeaseWorld extends SimulatedWorld {
     return new PaxosRegisters(this.quorate(node).node.scheduler, LOCK_BUCKET);
   }
 
-  countRegisters(node: number, prefix: RegisterKey): Promise<number> {
+  countRegisters(node: number, selector: Selector): Promise<number> {
     return this.on(node, async () => {
       const keys = [];
-      for await (const { key } of this.registers(node).list(prefix)) keys.push(key);
+      for await (const { key } of listRegisters(this.registers(node), rangeOf(selector))) keys.push(key);
       return keys.length;
     });
   }
@@ -170,19 +178,24 @@ export interface OperationCounts {
 
 /** Counts the operations of all nodes until the test ends. The function returns the counts since its last call. */
 export function countOperations(context: TestContext): () => OperationCounts {
-  const { prototype } = PaxosRegisters;
-  const { read, change } = Object.getOwnPropertyDescriptors(prototype);
   const counts = { reads: 0, leaseWrites: 0, otherWrites: 0 };
-  prototype.read = function (...args) {
-    counts.reads += 1;
-    return (read.value as Registers['read']).apply(this, args);
-  };
-  prototype.change = async function (...args) {
-    const result = await (change.value as Registers['change']).apply(this, args);
-    if (result.isWritten) counts[args[0].startsWith(LEASE_PREFIX) ? 'leaseWrites' : 'otherWrites'] += 1;
-    return result;
-  };
-  context.after(() => void Object.defineProperties(prototype, { read, change }));
+  // Every other operation of each class is made of these two.
+  for (const [prototype, writeName] of [
+    [PaxosRegisters.prototype as Registers, 'change'],
+    [ThreadRegisters.prototype as Registers, 'swap'],
+  ] as const) {
+    const [read, write] = [Reflect.get(prototype, 'read'), Reflect.get(prototype, writeName)];
+    prototype.read = function (...args) {
+      counts.reads += 1;
+      return read.apply(this, args);
+    };
+    prototype[writeName] = async function (...args: [RegisterKey, ...unknown[]]) {
+      const result = (await Reflect.apply(write, this, args)) as Swapped;
+      if (result.isWritten) counts[args[0].startsWith(LEASE_PREFIX) ? 'leaseWrites' : 'otherWrites'] += 1;
+      return result;
+    };
+    context.after(() => void Object.assign(prototype, { read, [writeName]: write }));
+  }
   return () => {
     const taken = { ...counts };
     Object.assign(counts, { reads: 0, leaseWrites: 0, otherWrites: 0 });

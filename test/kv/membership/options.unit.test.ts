@@ -12,20 +12,20 @@ test('invalid options are refused before anything starts', async () => {
     await refused({ clusterSize: 0 }, { argument: 'clusterSize' });
     await refused({ peers: ['n1@127.0.0.1', 'n1@127.0.0.1'] }, { argument: 'peers' });
     await refused({ peers: [] }, { argument: 'peers' });
-    await refused({ name: 'one@127.0.0.1' }, { argument: 'name' });
+    await refused({ name: 'one@127.0.0.1', clusterSize: 3 }, { argument: 'name' });
     await refused({ threads: 1 }, { requires: 'threads: 0' });
-    await refused({ peers: 'n2@127.0.0.1' as never }, { argument: 'peers' });
+    await refused({ peers: 'n2@127.0.0.1:7000' }, { argument: 'peers' });
     await refused({ clusterSise: 1 } as never, { condition: 'unknown_option', argument: 'clusterSise' });
     await refused({ port: 4000 } as never, { condition: 'misplaced_option', argument: 'port' });
     // If this typo were treated as 'new', the node would bootstrap a second cluster.
-    await refused({ bootstrap: 'Join' as never }, { argument: 'bootstrap' });
+    await refused({ bootstrap: 'joyn' as never }, { argument: 'bootstrap' });
     await refused({ peers: ['n1@127.0.0.1:7000'] }, { argument: 'peers' });
-    await refused({ peers: ['"n1@127.0.0.1"'] }, { argument: 'peers' });
-    await refused({ name: '127.0.0.1:7000' }, { argument: 'name' });
+    await refused({ peers: ['"n1@127.0.0.1'] }, { argument: 'peers' });
+    await refused({ name: '127.0.0.1:7000', clusterSize: 3 }, { argument: 'name' });
     await refused({ buckets: 'sessions' as never }, { argument: 'buckets' });
     await refused({ health: 9000 as never }, { argument: 'health' });
     await refused({ health: { prot: 1 } as never }, { condition: 'unknown_option', argument: 'prot' });
-    await refused({ health: { port: '9000' as never } }, { argument: 'health.port' });
+    await refused({ health: { port: 'http' as never } }, { argument: 'health.port' });
     await refused({ locks: 'slow' as never }, { argument: 'locks' });
     await refused({ peers: ['n1@[::1]'] }, { argument: 'peers' });
     await refused({ peers: ['nä@127.0.0.1'] }, { argument: 'peers' });

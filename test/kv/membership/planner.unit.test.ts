@@ -47,6 +47,7 @@ function statusOf(config: ClusterConfig | null, number: number, changes: Changes
     epoch: config?.epoch ?? 0,
     syncedEpoch: hasTables === true ? 1 : 0,
     lostEpoch: 0,
+    log: null,
     trouble: null,
     isStopping: false,
     seesQuorum: true,

@@ -59,14 +59,35 @@ for (const storage of ['disk', 'memory'] as const) {
     }));
 }
 
-test('growing from 1 to 2 is refused at once until the second node runs', () =>
+test('a cluster of one stays available after a resize, and grows as the new nodes start', () =>
   withCluster(async (cluster) => {
     const a = await startReady(cluster, 1, { clusterSize: 1 });
     await putKeys(a);
-    await assert.rejects(resize(a, 2), errorWith('resize_refused', { condition: 'grow_needs_node' }));
-    const b = await startReady(cluster, 2, { clusterSize: 2, peers: namesOf(1) });
+    await resize(a, 3);
+    await assertKeys(a);
+    const b = await startReady(cluster, 2, { clusterSize: 3, peers: namesOf(1) });
+    await until(() => b.status?.members.length === 2);
+    const c = await startReady(cluster, 3, { clusterSize: 3, peers: namesOf(1) });
+    await untilVoters([a, b, c], 1, 2, 3);
+    await assertKeys(c);
+  }));
+
+test('a resize back to one withdraws the growth', () =>
+  withCluster(async (cluster) => {
+    const a = await startReady(cluster, 1, { clusterSize: 1 });
     await resize(a, 2);
-    await untilVoters([a, b], 1, 2);
+    await resize(a, 1);
+    const b = await startReady(cluster, 2, { clusterSize: 1, peers: namesOf(1) });
+    assert.deepEqual(await b.ready(), { role: 'non-voter' });
+  }));
+
+test('three nodes of a new cluster of five have a quorum, and the others join later', () =>
+  withCluster(async (cluster) => {
+    const options = { clusterSize: 5, peers: namesOf(1, 2, 3, 4, 5) };
+    const first = await Promise.all([1, 3, 5].map((number) => startReady(cluster, number, options)));
+    await putKeys(first[0] as Quorate);
+    const b = await startReady(cluster, 2, options);
+    await untilVoters([...first, b], 1, 2, 3, 5);
     await assertKeys(b);
   }));
 

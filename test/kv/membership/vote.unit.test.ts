@@ -123,6 +123,7 @@ class Machines {
       nowMs: this.#nowMs,
       systemMs: this.#nowMs,
       saved,
+      report: null,
       tables: [],
       effects: [],
       random,

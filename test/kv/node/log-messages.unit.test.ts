@@ -14,6 +14,7 @@ import {
   type HealthReasonFields,
   type NodeLogFields,
 } from '../../../kv/node/log-messages.ts';
+import { EXTERNAL_LOG, type ExternalLogFields } from '../../../kv/node/instances/log-messages.ts';
 import { DIAL_HINTS, type ConditionFields } from '../../../kv/membership/log-messages.ts';
 import { RUNTIME_LOG, type RuntimeLogFields } from '../../../runtime/log-messages.ts';
 import type { LogTable } from '../../../runtime/log-table.ts';
@@ -142,9 +143,15 @@ const member = { peer: 'n2@db2' };
 const steps = ['bootstrap', 'replace', 'remove', 'resize', 'destroy', 'restart'] as const;
 
 const CONDITIONS: Samples<ConditionFields> = {
+  restore_incomplete: [{}],
   bootstrap_waiting: [nodes, { nodes: [] }].map((absent) => ({ ...absent, needed: 2 })),
   cluster_not_found: [nodes, { nodes: [] }],
-  no_quorum: [[], ['n4@db4']].map((joining) => ({ ...nodes, available: 1, needed: 2, joining })),
+  no_quorum: [{ joining: [] }, { joining: ['n4@db4'] }, { joining: [], failed: ['n2@db2'] }].map((more) => ({
+    ...nodes,
+    available: 1,
+    needed: 2,
+    ...more,
+  })),
   voter_unavailable: [{}],
   state_unavailable: [one],
   state_lost: (['disk', 'memory'] as const).map((storage) => ({ ...nodes, storage })),
@@ -159,6 +166,7 @@ const CONDITIONS: Samples<ConditionFields> = {
   disk_failed: [{ ...member, ...detail }],
   data_damaged: [{ ...member, ...detail }],
   directory_copied: [{ ...member, original: 'n3@db3' }],
+  directory_outdated: [member],
   cluster_mismatch: [member],
   bootstrap_mismatch: [{ ...member, initialMembers: nodes.nodes, clusterSize: 3, storage: 'disk' }],
   duplicate_member_id: [member],
@@ -167,6 +175,11 @@ const CONDITIONS: Samples<ConditionFields> = {
   cluster_size_differs: [{ configuredSize: 3, clusterSize: 5 }],
   backend_unavailable: [{ backend: 'postgres', detail: 'connect ECONNREFUSED 10.0.0.9:5432' }],
   storage_differs: [one],
+};
+
+const EXTERNAL: Samples<ExternalLogFields> = {
+  postgres_schema: [{ schema: 'public' }],
+  backend_recovered: [{ waitMs: 15_000 }],
 };
 
 const NODE: Samples<NodeLogFields> = {
@@ -222,7 +235,19 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   singleton_killed: [key],
   singleton_cast_lost: [{ ...key, ...detail }],
   singleton_class_unregistered: [{ classId: 'Room' }],
+  locks_in_use: [{ locks: 1, names: ['lock "import"'] }],
+  actor_late_change: [false, true].map((isKept) => ({ actor: 'cart("anna")', isKept })),
+  actor_message_failed: [{ call: 'cart("anna").add', id: '5f3a', retryMs: 1000, detail: 'no stock' }],
+  actor_message_waits: [{ call: 'cart("anna").add', id: '5f3a', detail: 'no method' }],
+  actor_message_parked: [true, false].map((isBlocking) => ({
+    call: 'cart("anna").add',
+    id: '5f3a',
+    attempts: 10,
+    isBlocking,
+    detail: 'no stock',
+  })),
   actor_stuck: [{ call: 'cart("anna").add', limitMs: 300_000 }],
+  actor_repaired: [{ actor: 'cart("anna")', action: 'destroy', by: 'admin@ops' }],
   actor_timer_failed: [{ call: 'cart("anna").clear', timer: 'abandon', retryMs: 1000, detail: 'no stock' }],
   cron_job_stuck: [{ ...schedule, ...since, tick, runner: 'n2@db2' }],
   cron_run_died: [{ ...schedule, tick, runner: 'n2@db2' }],
@@ -245,6 +270,7 @@ const HEALTH: Samples<HealthReasonFields> = {
   store_thread_down: [detail],
   store_thread_blocked: [{ thread: 1, blockedBy: null }],
   bucket_restarting: [{ bucket: 'jobs' }],
+  actors_blocked: [{ type: 'account', count: 2 }],
 };
 
 interface Rendered {
@@ -269,6 +295,7 @@ const lines = [
   ...render(RUNTIME_LOG, RUNTIME),
   ...render(APPLICATION_LOG, APPLICATION),
   ...render(NODE_LOG, NODE),
+  ...render(EXTERNAL_LOG, EXTERNAL),
   ...render(COORDINATION_LOG, COORDINATION),
 ];
 // The conditions are health reasons too, with the same texts as in the log.

@@ -61,6 +61,18 @@ describe('the textbook cases', () => {
     assert.equal(cluster.outcomes.has(x), false);
   });
 
+  it('a fast round that completes after a timeout has the result of its offer', () => {
+    const cluster = new SmallCluster(3);
+    const put = cluster.start(0, createPut('k', 'x', null));
+    cluster.deliverAll(to(0, 1));
+    cluster.pass(0, 30);
+    cluster.drop((m) => !isOfFirstPhase(m));
+    cluster.pass(0, 600);
+    assert.equal(put.phase, 'waiting');
+    cluster.deliverAll(isOfFirstPhase);
+    assert.equal(resultOf(cluster.outcomeOf(put)), 'x');
+  });
+
   it('all members learn that a fast value is chosen even if the last reply arrives late', () => {
     const cluster = new SmallCluster(3);
     const put = cluster.start(0, createPut('k', 'x', null));

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
 import { lockKey } from '../../../kv/coordination/lock-server/queue.ts';
-import { NAMES_SERVER, WHERE } from '../../../kv/coordination/singletons/messages.ts';
+import { NAMES_SERVER, LOCATE } from '../../../kv/coordination/singletons/messages.ts';
 import { Cluster, cron, kv, leader, Paxtor, Versions } from '../../../kv/index.ts';
 import { decodeKey } from '../../../kv/key.ts';
 import { CLUSTER } from '../../../kv/servers/casts.ts';
@@ -77,11 +77,11 @@ test('a reply that locates a singleton at a name instead of a pid is ignored', (
     const lie = async (self: Self): Promise<never> => {
       for (;;) {
         const [, from, request] = (await self.receive()) as [unknown, From, { kind?: string }];
-        asked += request === WHERE ? 1 : 0;
+        asked += request === LOCATE ? 1 : 0;
         replyTo(
           self,
           from,
-          request === WHERE
+          request === LOCATE
             ? tuple(atom('ok'), CLUSTER, 1, null)
             : request.kind === 'start'
               ? self.pid

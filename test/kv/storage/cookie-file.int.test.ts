@@ -37,10 +37,19 @@ test('a cookie that others can read or write, or that is empty, is refused', asy
   const directory = temporaryDirectory();
   writeFileSync(join(directory, 'cookie'), Buffer.alloc(32), { mode: 0o600 });
   await assertRefused(directory, 'cookie_empty');
-  for (const mode of [0o640, 0o602]) {
+  for (const mode of [0o640, 0o602, 0o666]) {
     chmodSync(join(directory, 'cookie'), mode);
     await assertRefused(directory, 'cookie_not_private');
   }
+});
+
+test('a cookie on a volume that Kubernetes has made group-writable is kept, and becomes private again', async () => {
+  const directory = temporaryDirectory();
+  const cookie = await ensureCookie(directory);
+  chmodSync(directory, 0o2770);
+  chmodSync(join(directory, 'cookie'), 0o660);
+  assert.equal(await ensureCookie(directory), cookie);
+  assert.equal(statSync(join(directory, 'cookie')).mode & 0o777, 0o600);
 });
 
 test('a cookie file that is a symbolic link is refused', async () => {

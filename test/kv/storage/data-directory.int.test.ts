@@ -44,13 +44,6 @@ test('a corrupt or missing hard state is not mistaken for a new directory', asyn
   await assert.rejects(load(path), { code: 'state_damaged' });
 });
 
-test('the directory of a development version is refused and left unchanged', async () => {
-  const path = temporaryDirectory();
-  await writeFile(join(path, 'record.json'), '{}');
-  await assert.rejects(load(path), { code: 'state_foreign' });
-  assert.deepEqual(await readdir(path), ['record.json']);
-});
-
 test('nothing is saved to the empty mount point of a directory that has been unmounted', async () => {
   const path = await usedDirectory();
   const directory = await DataDirectory.open(path, realEnv);
@@ -104,7 +97,7 @@ test('a reset deletes nothing if one of the directories is in use', async () => 
 test("a reset deletes the node's state and keeps other files", async () => {
   const path = await usedDirectory();
   await writeFile(join(path, 'buckets', 'notes.txt'), '');
-  assert.deepEqual(await inspectDataDirectory(path), { node: HARD.name, hasData: true });
+  assert.deepEqual(await inspectDataDirectory(path), { node: HARD.name, isRelocated: false, hasData: true });
   await resetDataDirectories([path]);
   assert.deepEqual([await inspectDataDirectory(path), await load(path)], [null, null]);
   assert.deepEqual(await readdir(join(path, 'buckets')), ['notes.txt']);

@@ -1,7 +1,7 @@
 /** Tests that only one OS process at a time holds the lock of a directory. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdir, readdir, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, utimes, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import { join } from 'node:path';
@@ -64,6 +64,25 @@ test('an attempt waits for a lock that is about to be released', async (t) => {
   await until(() => mock.callCount() > 1);
   await first.release();
   await (await second).release();
+});
+
+test('on macOS, a socket that refuses connections is dead only if the process that created it has ended', async (t) => {
+  const [directory, elsewhere] = [temporaryDirectory(), temporaryDirectory()];
+  const paused = await holdElsewhere(t, elsewhere);
+  const [name = ''] = await readdir(elsewhere);
+  // A plain file refuses connections, as a socket with a full backlog does on macOS.
+  const socket = join(directory, name);
+  const { platform } = process;
+  Object.defineProperty(process, 'platform', { value: 'darwin' });
+  t.after(() => Object.defineProperty(process, 'platform', { value: platform }));
+  await writeFile(socket, '');
+  await assert.rejects(lockDirectory(directory, 'second'), DirectoryInUse);
+  // The file is now older than the process, which has therefore only reused the id.
+  await utimes(socket, 1, 1);
+  await (await lockDirectory(directory, 'second')).release();
+  await writeFile(socket, '');
+  paused.kill();
+  await assertFree(directory);
 });
 
 test("a killed process releases the lock, and the application's files stay", async (t) => {

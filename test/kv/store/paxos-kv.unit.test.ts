@@ -88,7 +88,7 @@ test('keys accepts the name of a bucket in place of the options', async () => {
   await put(key, 1, {});
   assert.ok((await PaxosKV.keys('PaxosKV')).includes(key));
   assert.ok((await PaxosKV.keys(nameAtom('PaxosKV'))).includes(key));
-  assert.deepEqual(await PaxosKV.keys('Elsewhere'), []);
+  await assert.rejects(PaxosKV.keys('Elsewhere'), { code: 'no_bucket' });
 });
 
 test('a key that is bound to self() is deleted when that process exits', async () => {

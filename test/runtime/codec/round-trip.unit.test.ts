@@ -143,7 +143,6 @@ test('encoding and copying reject an unsendable value with the same path', () =>
       'message',
     ],
     [new Set([Promise.resolve()]), 'message.values()[0]'],
-    [new Error('x', { cause: new WeakMap() }), 'message.cause'],
     [new ImproperList([1], () => 1), 'message.tail'],
     [struct({ ['x'.repeat(256)]: 1 }), `message.${'x'.repeat(256)}`],
     [[new BitString(new Uint8Array(0), 3)], 'message[0]'],

@@ -76,7 +76,11 @@ test('a replayed proof of the acceptor is rejected even if the challenge is the 
 
 test('a hello without a nonce or with another version gets neither a challenge nor a proof', async () => {
   const start = (version: number): Uint8Array => joinBytes('quorate', [version, 1], [5000, 4]);
-  for (const hello of [start(1), start(2), joinBytes(start(2), 'short'), joinBytes(start(3), new Uint8Array(32))]) {
+  for (const hello of [
+    start(3),
+    joinBytes(start(3), 'short'),
+    ...[2, 4].map((one) => joinBytes(start(one), new Uint8Array(32))),
+  ]) {
     const world = new MemoryWorld();
     const a = await world.start('a@h');
     const claim = { name: 'b@h', creation: 9, flags, hello };

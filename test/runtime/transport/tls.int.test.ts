@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect as connectTls, Server, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { inspect } from 'node:util';
-import { readVariable } from '../../../kv/node/settings.ts';
+import { tlsOf } from '../../../kv/node/settings.ts';
 import { hasCode } from '../../../runtime/errors.ts';
 import {
   atom,
@@ -399,7 +399,7 @@ test('a key can be a Buffer, and a key that is mistaken for a path never appears
   const secret = btoa(pem.key);
   const isSilent = (error: unknown): boolean => !inspect(error).includes(secret.slice(40, 80));
   await assert.rejects(start(secret), isSilent);
-  assert.throws(() => readVariable('QUORATE_TLS_KEY', { QUORATE_TLS_KEY_FILE: `/${secret.slice(0, 80)}` }), isSilent);
+  assert.throws(() => tlsOf({ QUORATE_TLS_KEY_FILE: `/${secret.slice(0, 80)}` }), isSilent);
   await assert.rejects(
     start('certs/key.pem'),
     errorWith('bad_certificate', { source: /certs.key.pem/, errno: 'ENOENT' }),

@@ -26,7 +26,7 @@ export class UsageError extends Error {}
 
 export const USAGE = `Usage: npm run sim -- [NAME|all] [void|record|replay] [SEED] [options]
 
-NAME is a scenario, a group such as "losing", or "all". The default mode, void, records nothing.
+NAME is a scenario, a group such as "cluster/locks", or "all". The default mode, void, records nothing.
 
   (no arguments)       List the scenarios.
   NAME                 Run a range of seeds. Each scenario stops at its first violation.
@@ -39,7 +39,7 @@ NAME is a scenario, a group such as "losing", or "all". The default mode, void, 
 Options:
   --seeds N            The number of seeds (default: 300, or up to 50 each for several scenarios).
   --start S            The first seed (default: 1).
-  --set loss=0,op3-9=0 Override settings of the seed. A shrunk failure prints the settings to use.
+  --set op3-9=0        Override settings of the seed. A shrunk failure prints the settings to use.
   --off CONTROL        Disable one rule of the protocol.
   --controls           List the rules that can be disabled, and how each is caught.
   --trace              Print every event.

@@ -47,7 +47,5 @@ export function addTo(totals: Totals, report: ScenarioReport): void {
 
 export function describeList(scenarios: readonly Scenario[]): string {
   const width = Math.max(...scenarios.map((scenario) => scenario.name.length));
-  return scenarios
-    .map(({ name, about, mustFail }) => `${name.padEnd(width)}  ${about}${mustFail ? ' (broken on purpose)' : ''}`)
-    .join('\n');
+  return scenarios.map(({ name, about }) => `${name.padEnd(width)}  ${about}`).join('\n');
 }

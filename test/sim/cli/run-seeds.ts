@@ -43,7 +43,6 @@ async function runSeeds(scenario: Scenario, first: number, count: number, option
       console.log(`seed ${seed}: ${report.parameters}; digest ${report.digest}`);
   }
   totals.seconds = (performance.now() - startedMs) / 1000;
-  if (scenario.mustFail) return reportMustFail(totals, failure, options);
   if (failure === null) {
     console.log(options.json ? JSON.stringify({ ok: true, ...totals }) : describeTotals(totals));
     return 0;
@@ -64,16 +63,6 @@ async function runRegressionSeeds(scenarios: readonly Scenario[], options: SimOp
     await reportFailure(scenario, { scenario: name, seed, knobs, off: options.off, report }, options);
   }
   return code;
-}
-
-/** Reports a scenario that is broken on purpose. Such a scenario passes only if it finds a violation. */
-function reportMustFail(totals: Totals, failure: Failure | null, options: SimOptions): number {
-  const ok = failure !== null;
-  if (options.json) console.log(JSON.stringify({ ok, ...totals, caughtAt: failure?.seed ?? null }));
-  else if (ok)
-    console.log(`${totals.scenario}: expected violation at seed ${failure.seed}: ${failure.report.violation ?? ''}`);
-  else console.error(`${totals.scenario}: no violation in ${totals.seeds} seeds, although it is broken on purpose`);
-  return ok ? 0 : 1;
 }
 
 export async function reportFailure(scenario: Scenario, found: Failure, options: SimOptions): Promise<void> {

@@ -3,7 +3,6 @@
  * the first seed is derived from the current time, so that every soak covers new seeds.
  */
 import { addTo, describeTotals } from './output.ts';
-import { UsageError } from './options.ts';
 import { reportFailure, scenarioOptions } from './run-seeds.ts';
 import type { Totals } from './output.ts';
 import type { SimOptions } from './options.ts';
@@ -14,9 +13,6 @@ const PROGRESS_MS = 10_000;
 const SEEDS_PER_TURN = 10;
 
 export async function soak(scenarios: readonly Scenario[], options: SimOptions): Promise<number> {
-  const running = scenarios.filter((scenario) => scenario.mustFail !== true);
-  if (running.length === 0)
-    throw new UsageError('Cannot soak a scenario that is broken on purpose. Choose another one.');
   let isStopping = false;
   const stop = (): void => {
     isStopping = true;
@@ -29,9 +25,9 @@ export async function soak(scenarios: readonly Scenario[], options: SimOptions):
   let reportedMs = startedMs;
   try {
     if (!options.json)
-      console.log(`Soaking ${running.length} scenarios, starting at seed ${first}. Press Ctrl-C to stop.`);
+      console.log(`Soaking ${scenarios.length} scenarios, starting at seed ${first}. Press Ctrl-C to stop.`);
     for (let turn = 0; ; turn++) {
-      for (const scenario of running) {
+      for (const scenario of scenarios) {
         for (let i = 0; i < Math.ceil(SEEDS_PER_TURN / (scenario.oneIn ?? 1)); i++) {
           // Yield to the event loop, so that the signal handlers can run.
           await new Promise((resolve) => setImmediate(resolve));

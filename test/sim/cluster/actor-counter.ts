@@ -10,11 +10,15 @@ export type Counter = Actor & { state: { ids: Ids } } & {
   [Method in PlannedCall['method']]: (id: number, delayMs: number) => Ids | Promise<Ids>;
 };
 
-/** The base class depends on the simulated copy of the library. `forward` adds the id to another actor. */
+/**
+ * The base class depends on the simulated copy of the library. `forward` adds the id to another actor, and `publish`
+ * stands for an effect outside of quorate that reveals a state.
+ */
 export function defineCounter(
   world: World,
   life: Incarnation,
   forward: (from: number, id: number, idempotencyKey: string) => Promise<void>,
+  publish: (key: number, ids: Ids) => void,
 ): new () => Counter {
   return class extends world.system.Actor {
     state = { ids: [] as number[] };
@@ -29,6 +33,7 @@ export function defineCounter(
     }
 
     async addSlowly(id: number, delayMs: number): Promise<Ids> {
+      publish(Number(this.key), [...this.state.ids]);
       this.add(id);
       await sleepOn(life, delayMs);
       return this.read();
@@ -48,6 +53,7 @@ export function defineCounter(
     }
 
     onTimer(id: number): void {
+      publish(Number(this.key), [...this.state.ids]);
       this.add(-id);
       if (!world.backend.isHealed && world.random.chance(0.2)) throw new Error('the timer has failed');
     }

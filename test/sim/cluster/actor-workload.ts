@@ -6,6 +6,7 @@ import { defineCounter, type Counter } from './actor-counter.ts';
 import { ActorHistory, type Attempt, type Ids } from './actor-history.ts';
 import { LONG_TIMEOUT_MS, type ActorParameters, type PlannedCall } from './actor-plan.ts';
 import type { Await } from './lock-workload.ts';
+import type { Plan } from './plan.ts';
 import type { Site, World } from './world.ts';
 
 interface Instance {
@@ -43,7 +44,7 @@ export class ActorWorkload {
     return Array.from(this.#open, ([{ id }, life]) => `call ${id} on ${life.machine.name}`).join(', ');
   }
 
-  begin(calls: readonly PlannedCall[]): void {
+  begin({ calls }: Plan): void {
     for (const call of calls) {
       const { id, atMs, place, repeatMs, method } = call;
       if (method === 'addTimer') this.#timerIds.add(id);
@@ -98,7 +99,14 @@ export class ActorWorkload {
       const call = { id, key: from + 1, method: 'add', delayMs: 0 } as const;
       if (call.key < keys) await this.#call(instance, call, { idempotencyKey, timeoutMs: LONG_TIMEOUT_MS });
     };
-    const Class = defineCounter(this.#world, life, forward);
+    const publish = (key: number, ids: Ids): void => {
+      try {
+        this.#histories[key]?.onSeen(ids);
+      } catch (error) {
+        this.#world.fail(error as Error);
+      }
+    };
+    const Class = defineCounter(this.#world, life, forward, publish);
     const counters = this.#world.system.actors('counter', Class, { idleMs, queueMax });
     const instance: Instance = { life, counters, watched: [] };
     this.#instances.set(life, instance);

@@ -22,6 +22,7 @@ export class Checks {
   readonly #hardStates: HardStates;
   readonly #listeners: Listeners;
   readonly #seen: WeakSet<HardState> = new WeakSet();
+  readonly #ids: Map<Site, MemberId> = new Map();
   readonly #decided: Map<number, ClusterConfig> = new Map();
   /** The members that have durably accepted a configuration, by its JSON. */
   readonly #acceptors: Map<string, Set<MemberId>> = new Map();
@@ -90,7 +91,11 @@ export class Checks {
     this.#listeners.onSaved(site);
     const { id, config, vote } = hard;
     if (vote.accepted !== null) this.#acceptorsOf(vote.accepted).add(id);
+    const before = this.#ids.get(site) ?? id;
+    this.#ids.set(site, id);
     if (config === null) return;
+    if (before !== id && !this.#hardStates.outdated.has(before))
+      throw new Violation(`${site.name} has discarded its id, although its directory is not an older copy`);
     const known = this.#decided.get(config.epoch);
     if (known === undefined) this.#onDecided(site, id, config);
     else if (!isDeepStrictEqual(known, config))

@@ -1,8 +1,10 @@
 /** Injects the planned faults into the machines, their disks and their network. */
 import { DATA_DIR } from '../../../kv/tools/testing/world.ts';
+import { snapshotOf } from '../../kit/disk-snapshots.ts';
 import type { HardStates } from './hard-states.ts';
 import type { Operators } from './operators.ts';
 import type { PlannedFault } from './plan.ts';
+import { WITNESS_MS } from './rollback.ts';
 import type { Site, World } from './world.ts';
 
 /** The minimum time before a node restarts. */
@@ -112,6 +114,8 @@ export class Faults {
         return this.#wipe(site, fault);
       case 'damage':
         return this.#damage(site, fault);
+      case 'rollback':
+        return void this.#rollBack(site, fault);
       case 'grow':
         return this.#operators.grow(site);
       case 'resize':
@@ -230,6 +234,27 @@ export class Faults {
     if (this.#world.random.chance(0.5)) disk.flipBit(name, 15);
     else disk.cut(name, 0);
     this.#hardStates.loseTables(site);
+  }
+
+  /** Takes a snapshot of the machine's disk, and after `forMs` restarts the machine from it. */
+  async #rollBack(site: Site, { forMs }: PlannedFault): Promise<void> {
+    const changes = (): number => this.#world.storageOf(site)?.syncedChanges ?? 0;
+    const before = changes();
+    this.#world.note(site.place, 'has a snapshot taken');
+    const copies = await Promise.all(
+      [...site.directories].map(async ([path, disk]) => [path, await snapshotOf(disk)] as const),
+    );
+    // Only a log that the peers have seen to grow is protected (PROTOCOL.md, 8.8).
+    this.#later(WITNESS_MS / 2, () => {
+      if (changes() === before) return;
+      this.#later(forMs - WITNESS_MS / 2, () => {
+        this.#crash(site, true, 0);
+        this.#world.note(site.place, 'goes back to its snapshot');
+        this.counts.losses += 1;
+        for (const [path, copy] of copies) site.directories.set(path, copy);
+        this.#hardStates.outdated.add(this.#hardStates.of(site)?.id ?? '');
+      });
+    });
   }
 
   /** Even a reckless run leaves one node to force a reset on. */

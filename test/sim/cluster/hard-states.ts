@@ -9,6 +9,8 @@ import type { Site, World } from './world.ts';
 export class HardStates {
   /** How often a machine has lost its tables or its whole directory. */
   losses = 0;
+  /** The ids of the members that have gone back to a snapshot. They count as complete until they meet a peer. */
+  readonly outdated: Set<string> = new Set();
   readonly #world: World;
   readonly #files: Map<Site, { readonly bytes: Buffer; readonly hard: HardState }> = new Map();
   /** The generation of tables that a machine has lost. Its hard state does not show the loss at once. */

@@ -92,7 +92,8 @@ export class Ledger {
     if (config === null) return;
     const complete = world.sites.filter((site) => {
       const hard = this.#hardStates.of(site);
-      return hard !== null && isComplete(config, hard) && world.storageOf(site) !== null;
+      if (hard === null || this.#hardStates.outdated.has(hard.id)) return false;
+      return isComplete(config, hard) && world.storageOf(site) !== null;
     });
     for (const item of this.#items) {
       const lacking = complete.filter((site) => isOutdated(item, this.#versionOn(site, item)));

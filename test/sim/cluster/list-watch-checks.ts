@@ -27,6 +27,12 @@ export interface Watch {
 const isWrite = ({ kind }: Step): boolean => kind === 'set' || kind === 'delete';
 const isAnswered = ({ answeredAt }: Step): boolean => answeredAt !== Infinity;
 
+/** Checks that the keys of a listing, which are ASCII strings, ascend strictly. */
+export function assertOrdered(listed: readonly string[]): void {
+  if (listed.some((key, i) => i > 0 && key <= (listed[i - 1] as string)))
+    throw new Violation(`a listing is not in key order: ${listed.join(', ')}`);
+}
+
 /** Checks that a listing is as consistent as a read if no write of the key overlaps it, even after abandoned writes. */
 export function assertListed(key: string, steps: readonly Step[]): void {
   const writes = steps.filter(isWrite);

@@ -4,7 +4,7 @@
  */
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
-import { assertListed, assertWatched, isUpToDate, type Step, type Watch } from './list-watch-checks.ts';
+import { assertListed, assertOrdered, assertWatched, isUpToDate, type Step, type Watch } from './list-watch-checks.ts';
 import type { Site, World } from './world.ts';
 
 const prefix = 'seen ';
@@ -120,12 +120,12 @@ export class ListWatchWorkload {
 
   async #list({ place }: Site): Promise<void> {
     const calledAt = ++this.#stamp;
-    const list = await this.#world.system.PaxosKV.keys({ prefix, strict: true });
-    if (!list.ok) return;
-    if (this.#permanentSince < calledAt && !list.value.includes(PERMANENT_KEY))
+    const listed = await this.#listInPages(this.#world.random.pick([1, 2, 3, Infinity]));
+    if (listed === null) return;
+    if (this.#permanentSince < calledAt && !listed.includes(PERMANENT_KEY))
       throw new Error(`a listing lacks the key '${PERMANENT_KEY}'`);
     this.counts.lists += 1;
-    this.#world.note(place, `list ${calledAt}`, list.value.join(', '));
+    this.#world.note(place, `list ${calledAt}`, listed.join(', '));
     const endedAt = ++this.#stamp;
     for (const { key } of KEYS)
       this.#steps.push({
@@ -134,8 +134,20 @@ export class ListWatchWorkload {
         calledAt,
         answeredAt: endedAt,
         endedAt,
-        existed: list.value.includes(key),
+        existed: listed.includes(key),
       });
+  }
+
+  /** Lists all keys with `limit` keys per call. Resolves to null if a call fails. */
+  async #listInPages(limit: number): Promise<string[] | null> {
+    const listed: string[] = [];
+    for (;;) {
+      const page = await this.#world.system.PaxosKV.keys({ prefix, after: listed.at(-1), limit, strict: true });
+      if (!page.ok) return null;
+      listed.push(...(page.value as string[]));
+      assertOrdered(listed);
+      if (page.value.length < limit) return listed;
+    }
   }
 
   /** Watches one key, or all keys if the key is null. */

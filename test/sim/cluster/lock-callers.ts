@@ -1,4 +1,5 @@
 /** The callers of `Paxtor.lock`, `withLock` and `withLocks`, and what they do while they hold a lock. */
+import type { LockHold } from '../../../kv/coordination/locks/hold.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
 import { FencedWrites } from './fenced-writes.ts';
@@ -30,6 +31,8 @@ export interface CallerContext {
   readonly checks: LockChecks;
   /** Whether the run has no faults. */
   readonly isCalm: boolean;
+  /** Whether no other request has been open since this one was made. */
+  hasBeenAlone(id: number): boolean;
   /** Called when a lock or role with this key has been granted. */
   onGranted(key: number): void;
 }
@@ -43,6 +46,25 @@ export function promptMs({ parameters }: World): number {
 
 export function sleepOn(life: Incarnation, ms: number): Promise<void> {
   return new Promise((resolve) => life.after(ms, '', resolve));
+}
+
+/**
+ * A shutdown must not take the lock from a function that still runs. The overlap itself cannot be observed here,
+ * because a simulated OS process ends together with `stop()`.
+ */
+function failOnHandover(hold: LockHold, { name }: Call, world: World, isRunning: () => boolean): void {
+  const onEvent = hold.onEvent.bind(hold);
+  hold.onEvent = (event) => {
+    if (event.kind === 'lost' && event.reason === 'lock_stopped' && isRunning())
+      world.fail(new Violation(`a shutdown has taken the lock of ${name}, whose function is running`));
+    onEvent(event);
+  };
+}
+
+/** Some holders that are told of a shutdown continue for longer than both of its rounds. */
+async function outlastShutdown({ request, life }: Call, { signal }: Hold): Promise<void> {
+  const isToldToStop = (signal.reason as { code?: string } | undefined)?.code === 'stopped';
+  if (isToldToStop && request.id % 8 !== 0) await sleepOn(life, 12_000);
 }
 
 export class LockCallers {
@@ -91,11 +113,19 @@ export class LockCallers {
     const isPromiseVoid = (): boolean =>
       (keys.length > 1 && locks.steals > 0) || (self.signal.aborted && request.cancel !== null);
     const work = async (holds: readonly Hold[] | null): Promise<void> => {
-      if (holds === null) return;
+      if (holds === null) {
+        if (this.#context.isCalm && locks.isHot && this.#context.hasBeenAlone(request.id))
+          world.fail(new Violation(`${call.name} was told that a free lock is held`));
+        return;
+      }
       for (const [i, steal] of steals.entries()) steal.token = (holds[i] as Hold).token;
-      for (const hold of holds) this.#onHeld(call, hold, { isActive: () => isHolding(hold), isPromiseVoid });
       this.working.add(request.id);
+      for (const hold of holds) {
+        failOnHandover(hold as LockHold, call, world, () => this.working.has(request.id));
+        this.#onHeld(call, hold, { isActive: () => isHolding(hold), isPromiseVoid });
+      }
       await sleepOn(life, request.holdMs);
+      await outlastShutdown(call, holds[0] as Hold);
       this.working.delete(request.id);
       if (holds.some(({ state, signal }) => state === 'lost' && !signal.aborted))
         world.fail(new Violation(`${call.name} has lost a lock, but its signal has not aborted`));

@@ -5,7 +5,7 @@ type Patch = readonly [module: string, from: string, to: string];
 
 function control(name: string, rule: string, scenario: string, ...patches: Patch[]): ClusterControl {
   const replacements = patches.map(([module, from, to]) => ({ module: `kv/${module}`, from, to }));
-  return { name, rule, scenario: `cluster/${scenario}`, seedsMax: 60, replacements };
+  return { name, rule, scenario: `cluster/${scenario}`, replacements };
 }
 
 const OWN_LEASE = 'coordination/leases/own-lease';
@@ -21,18 +21,16 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'wait-from-send',
     'the wait for an expiry starts when the read has returned',
     'locks/backend',
-    [
-      WATCHER,
-      'this.#observe(id, await this.#registers.read(',
-      'this.observeSince(this.#env.now(), id, await this.#registers.read(',
-    ],
-    [
-      WATCHER,
-      '#observe(id, found) {',
-      'observeSince(ms, id, found) { this.#observe(id, found, ms); } #observe(id, found, ms) {',
-    ],
-    [WATCHER, 'seenAtMs: this.#env.now()', 'seenAtMs: ms ?? this.#env.now()'],
+    [WATCHER, 'const state = await', 'const sentMs = this.#env.now(), state = await'],
+    [WATCHER, 'leaseIn(state))', 'leaseIn(state), sentMs)'],
+    [WATCHER, '#observe(id, version, record) {', '#observe(id, version, record, sentMs) {'],
+    [WATCHER, 'seenAtMs: this.#env.now()', 'seenAtMs: sentMs ?? this.#env.now()'],
   ),
+  control('shutdown-hands-over', 'a shutdown takes no lock from a function that still runs', 'locks/shutdowns', [
+    'coordination/lock-server/server',
+    'spec.owner !== null',
+    'true',
+  ]),
   control('deadline-from-reply', 'a deadline counts from when the renewal was sent', 'locks/backend', [
     OWN_LEASE,
     'return this.#lose(term);\n            this.#extend(term, deadline);',
@@ -43,13 +41,13 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'expiry-unconditional',
     'a lease is expired only if it still has the version that was seen',
     'locks/backend',
-    [WATCHER, 'current?.version === version ? null : KEEP', 'null'],
+    [WATCHER, 'swap(leaseKey(id), version, null,', 'change(leaseKey(id), () => null,'],
     [WATCHER, 'await this.#read(id);', ''],
   ),
   control('renewal-revives', 'a renewal does not create an expired lease again', 'locks/backend', [
     OWN_LEASE,
-    'current?.value ?? KEEP',
-    'current?.value ?? this.#record()',
+    'current.bytes ?? KEEP',
+    'current.bytes ?? bytesOf(this.#record())',
   ]),
   control('sleep-unnoticed', 'a deadline also counts the time that the machine has slept', 'locks/takeovers', [
     'coordination/leases/lease',
@@ -73,8 +71,8 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   ),
   control('no-forced-write', 'the change after an unknown outcome always writes', 'locks/backend', [
     'coordination/lock-server/lock-table',
-    'lease), queue.isUncertain)',
-    'lease), false)',
+    'queue.isUncertain || needsTokens',
+    'needsTokens',
   ]),
   control('process-continues', 'a process that has lost its lock exits', 'locks/takeovers', [
     'coordination/locks/process-lock',
@@ -105,20 +103,29 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
     'waiters-sleep',
     'a waiter learns of its grant promptly, from a hint or an early poll',
     'locks/calm',
-    ['coordination/lock-server/lock-table', 'queue === undefined || hint.version <= queue.version', 'true'],
-    ['coordination/lock-server/lock-table', 'Math.min(queue.backoffMs, slowestMs)', 'slowestMs'],
+    ['backends/follower', 'version <= this.state.version', 'true'],
+    ['coordination/lock-server/lock-table', 'Math.min(POLL_MS_MIN * 2 ** quietPolls, slowestMs)', 'slowestMs'],
   ),
+  control('stay-unreserved', '10.10: a stay lends no token above the version that it has seen', 'locks/stays', [
+    'coordination/lock-server/stay',
+    'this.#tokenMax = version;',
+    'this.#tokenMax = Infinity;',
+  ]),
+  control('stay-unrecalled', '10.11: a request that does not wait recalls a stay', 'locks/stays', [
+    'coordination/lock-server/lock-table',
+    'stayIn(entries, queue.recalledToken)',
+    'null',
+  ]),
+  control('stay-forgets-holder', '10.9: a stay that ends leaves its entry to the borrower', 'locks/stays', [
+    'coordination/lock-server/lock-table',
+    'id: stay.entry.id, isBorrowed',
+    'isBorrowed',
+  ]),
   control('guards-forgotten', 'a key refuses a write with a lower token than it remembers', 'locks/calm', [
     'paxos/fencing',
     '(known.lock !== fencing.lock || fencing.token < known.token)',
     'known.lock !== fencing.lock',
   ]),
-  control(
-    'batch-unresolved',
-    'a batch whose reply was lost is resolved before its writes are answered',
-    'locks/postgres',
-    ['backends/postgres/session', 'const version = versions[i] ?? 0;', 'const version = versions[i] ?? counter;'],
-  ),
   control('restarts-at-once', 'members that have lost all leases wait until the holders have stopped', 'memory-reset', [
     'membership/planner',
     'delayMs: leaseMs',

@@ -8,6 +8,8 @@ export interface LockSpec {
   readonly leasesMs?: readonly number[];
   /** All callers want one lock, some in bursts. They hold it briefly, and most of them time out. */
   readonly isCrowd?: true;
+  /** Nodes ask for one lock many times in a row, so that it stays with them. */
+  readonly isHot?: true;
   /** Leaders, singletons, `{ global }` names, cron and once are used too. */
   readonly hasRoles?: true;
   /** The registers fail in every way that their interface allows (unreliable-registers.ts). Requires `isSmall`. */
@@ -17,6 +19,7 @@ export interface LockSpec {
 export interface LockParameters {
   readonly requests: number;
   readonly isCrowd: boolean;
+  readonly isHot: boolean;
   readonly hasRoles: boolean;
   readonly keys: number;
   /** The lease duration of each machine. */
@@ -65,6 +68,8 @@ export interface Cancellation {
 }
 
 const BURST_MS = 100;
+/** The requests of one node in a row. */
+const STREAK = 30;
 const LEASES_MS: readonly number[] = [250, 500, 1000, 2000];
 
 /**
@@ -83,6 +88,7 @@ export function drawLockParameters(
   return {
     requests: least + random.below(most - least + 1),
     isCrowd: spec.isCrowd ?? false,
+    isHot: spec.isHot ?? false,
     hasRoles: spec.hasRoles ?? false,
     // With many keys, no later change of a queue cleans up after an abandoned request.
     keys: random.pick(spec.isBackendUnreliable && !spec.hasRoles ? [1, 2, 10] : [1, 1, 2, 3]),
@@ -123,10 +129,22 @@ export function drawRequest(random: Random, parameters: Parameters, locks: LockP
     timeoutMs: random.chance(0.25) ? random.between(1, random.pick([40, 2 * leaseMs])) : Infinity,
     cancel: random.chance(0.35) ? drawCancellation(random, leaseMs, parameters.latencyMs[1]) : null,
   };
+  if (locks.isHot) return inStreak(request, random, parameters);
   if (!locks.isCrowd) return request;
   const atMs = random.chance(0.2) ? request.atMs - (request.atMs % BURST_MS) : request.atMs;
   const timeoutMs = random.chance(0.9) ? BURST_MS : Infinity;
   return { ...request, atMs, key: 0, holdMs: request.holdMs % 40, timeoutMs };
+}
+
+/** Two of three streaks overlap with the one before. Other nodes make a few requests during and directly after each. */
+function inStreak(request: PlannedRequest, random: Random, { machines, busyMs }: Parameters): PlannedRequest {
+  const [streak, position] = [Math.floor(request.id / STREAK), request.id % STREAK];
+  const startMs = (busyMs / 2 + Math.floor(streak / 3) * 700 + ([0, 400, 460][streak % 3] as number)) % busyMs;
+  const plain = { ...plainRequest(request.id, 'withLock', streak % machines, 0), holdMs: request.holdMs % 2 };
+  if (position === 0)
+    return { ...plain, place: request.place, mode: 'ifAvailable', atMs: startMs + random.between(120, 200) };
+  const atMs = startMs + 4 * position;
+  return random.chance(0.04) ? { ...request, atMs, key: 0, holdMs: request.holdMs % 80 } : { ...plain, atMs };
 }
 
 function drawCancellation(random: Random, leaseMs: number, latencyMs: number): Cancellation {

@@ -44,6 +44,10 @@ export class LockWorkload implements CallerContext {
   readonly #open = new Map<number, OpenRequest>();
   /** For each node, a background process that runs until all requests have ended. */
   readonly #backgroundPids = new Map<Incarnation, Pid>();
+  /** The request that was made while no other was open, until the next one is made. */
+  #aloneId: number | null = null;
+  /** Whether a request has been abandoned. Its entry is removed after it has ended. */
+  #isAnyCancelled = false;
   #runsBackground = false;
   #planned = 0;
   #progressMs = 0;
@@ -96,6 +100,10 @@ export class LockWorkload implements CallerContext {
 
   onLifeOver(life: Incarnation): void {
     for (const [id, open] of this.#open) if (open.life === life) this.#close(id, 'its node has ended');
+  }
+
+  hasBeenAlone(id: number): boolean {
+    return this.#aloneId === id;
   }
 
   onGranted(key: number): void {
@@ -160,12 +168,13 @@ export class LockWorkload implements CallerContext {
    * add an entry of an expired lease after the last sweep. It blocks no request, so a run with stalls may leave it.
    */
   #leftInPostgres(): string[] {
-    const rows = [...(this.world.postgres?.tables.registers.values() ?? [])].filter(({ value }) => value !== null);
+    const stored = this.world.postgres?.server.tables.values.committed.values() ?? [];
+    const rows = [...stored].filter(({ bytes }) => bytes !== null);
     const leases = rows.map(({ key }) => key).filter((key) => key.startsWith(LEASE_PREFIX));
     const hasStalls = (this.world.parameters.postgres?.faults ?? 0) > 0;
-    const hasLiveEntry = (value: string | null): boolean =>
-      leases.some((key) => value?.includes(String(nameInKey(key))));
-    const queues = rows.filter(({ key, value }) => key.startsWith(lockPrefix()) && (!hasStalls || hasLiveEntry(value)));
+    const hasLiveEntry = (bytes: string | null): boolean =>
+      leases.some((key) => bytes?.includes(String(nameInKey(key))));
+    const queues = rows.filter(({ key, bytes }) => key.startsWith(lockPrefix()) && (!hasStalls || hasLiveEntry(bytes)));
     return [...queues.map(({ key }) => key), ...leases.slice(this.world.sites.length)];
   }
 
@@ -186,8 +195,9 @@ export class LockWorkload implements CallerContext {
   #checkProgress(): void {
     const { nowMs } = this.world;
     const isHeld = Array.from({ length: this.locks.keys }).some((_, key) => this.checks.isHeld(`lock ${key}`));
-    const hasWaiters = [...this.#open.keys()].some((id) => !this.#lockCallers.working.has(id));
-    if (isHeld || !hasWaiters || this.locks.hasRoles) this.#progressMs = nowMs;
+    // A function whose lock was stolen still keeps the requests of its node waiting.
+    if (isHeld || this.#lockCallers.working.size > 0 || this.#open.size === 0 || this.locks.hasRoles)
+      this.#progressMs = nowMs;
     else if (nowMs > this.#progressMs + promptMs(this.world))
       throw new Violation(`all locks are free, but these requests wait: ${this.describeOpen()}`);
   }
@@ -206,6 +216,7 @@ export class LockWorkload implements CallerContext {
     if (life === null || quorate === null || life.isFrozen || isStopping) return;
     const [name, sinceMs, abort] = [`request ${id}`, this.world.nowMs, new AbortController()];
     this.#counts.requested += 1;
+    this.#aloneId = this.#open.size === 0 && !this.#isAnyCancelled ? id : null;
     this.#progressMs = sinceMs;
     this.world.note(place, name, `${kind} ${key}, ${mode}, permits ${permits}${isFenced ? ', fenced' : ''}`);
     const wait = { signal: abort.signal, timeoutMs, takeover: isFenced ? 'fenced' : 'exclusive' } as const;
@@ -276,6 +287,7 @@ export class LockWorkload implements CallerContext {
   #close(id: number, how: string): void {
     const { request, life } = this.#open.get(id) as OpenRequest;
     this.#open.delete(id);
+    this.#isAnyCancelled ||= how !== 'done';
     this.world.note(life.machine.place, `request ${id} has ended`, how);
     this.#onHandoff(request.key);
   }

@@ -4,6 +4,7 @@ import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
 import type { Plot } from './plan.ts';
+import { describeTransfers, drawTransferParameters, type TransferParameters } from './transfer-plan.ts';
 
 export interface Parameters {
   readonly machines: number;
@@ -45,13 +46,15 @@ export interface Parameters {
   readonly postgres: PostgresParameters | null;
   /** Null if the nodes host no durable actors. */
   readonly actors: ActorParameters | null;
+  /** Null if the nodes host no bank accounts. */
+  readonly transfers: TransferParameters | null;
 }
 
 /** The faults and operator requests that faults.ts can inject. */
 export type FaultKind =
   | ('break' | 'partition' | 'nodeSplit' | 'link' | 'slow')
   | ('crash' | 'blackout' | 'membersOut' | 'stop' | 'freeze' | 'sleep' | 'kill' | 'killChild' | 'skew')
-  | ('fullDisk' | 'hangDisk' | 'failSyncs' | 'wipe' | 'damage')
+  | ('fullDisk' | 'hangDisk' | 'failSyncs' | 'wipe' | 'damage' | 'rollback')
   | ('grow' | 'shrink' | 'resize' | 'replace');
 
 /** The ranges from which a scenario's parameters are drawn. A pair is a range, and a list is a set of choices. */
@@ -90,6 +93,8 @@ export interface Spec {
   readonly locks?: LockSpec;
   /** The number of calls of durable actors, which replace the lock requests. Requires `locks` for the leases. */
   readonly actorCalls?: readonly [least: number, most: number];
+  /** Like `actorCalls`, for the orders of the transfer workload. Requires `isSmall`. */
+  readonly transferOrders?: readonly [least: number, most: number];
   /** Selects Postgres mode, and lists the possible shares of exchanges that fail. Requires `isSmall`. */
   readonly postgresFaults?: readonly number[];
   /** Draws a directed sequence of faults and lock requests, which replaces the random ones. */
@@ -145,6 +150,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
     actors: spec.actorCalls === undefined ? null : drawActorParameters(random, spec.actorCalls),
+    transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders),
   };
 }
 
@@ -160,6 +166,7 @@ export function describeParameters(p: Parameters): string {
     `disk ${p.saveMs.join('-')} ms, tick time ${p.netTicktimeMs} ms, clocks off by up to ${p.skewMs} ms` +
     (p.locks === null ? '' : `; ${describeLocks(p.locks)}`) +
     (p.actors === null ? '' : `; ${describeActors(p.actors)}`) +
+    (p.transfers === null ? '' : `; ${describeTransfers(p.transfers)}`) +
     (p.postgres === null ? '' : `; Postgres faults ${p.postgres.faults}${p.postgres.isPooled ? ', pooled' : ''}`)
   );
 }

@@ -7,6 +7,7 @@ import type { Knobs } from '../scenario.ts';
 import { drawCalls, type PlannedCall } from './actor-plan.ts';
 import { drawRequest, type PlannedRequest } from './lock-plan.ts';
 import { drawParameters, type FaultKind, type Parameters, type Spec } from './parameters.ts';
+import { drawOrders, type PlannedOrder } from './transfer-plan.ts';
 
 export interface PlannedOperation {
   readonly atMs: number;
@@ -58,6 +59,7 @@ export interface Plan {
   readonly requests: readonly PlannedRequest[];
   /** The calls of durable actors. */
   readonly calls: readonly PlannedCall[];
+  readonly orders: readonly PlannedOrder[];
 }
 
 export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
@@ -88,16 +90,18 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
     faults: faults.filter((_, i) => knobs[`fault${i + 1}`] !== 0),
     requests: requests.filter(({ id }) => knobs[`request${id}`] !== 0),
     calls: drawCalls(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`call${id}`] !== 0),
+    orders: drawOrders(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`order${id}`] !== 0),
   };
 }
 
-/** Returns one setting for each planned operation, fault, request and call, so that shrinking can remove it. */
+/** Returns one setting for each planned operation, fault, request, call and order, so that shrinking can remove it. */
 export function knobsOf(plan: Plan): Knobs {
   const knobs: Record<string, number> = {};
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;
   for (const [i] of plan.faults.entries()) knobs[`fault${i + 1}`] = 1;
   for (const { id } of plan.requests) knobs[`request${id}`] = 1;
   for (const { id } of plan.calls) knobs[`call${id}`] = 1;
+  for (const { id } of plan.orders) knobs[`order${id}`] = 1;
   return knobs;
 }
 

@@ -20,6 +20,7 @@ import { Operators } from './operators.ts';
 import { describeParameters, type Spec } from './parameters.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import type { Entry, Key, System } from './system.ts';
+import { TransferWorkload } from './transfer-workload.ts';
 import { Workload } from './workload.ts';
 import { World } from './world.ts';
 
@@ -40,7 +41,7 @@ class Run {
   readonly faults: Faults;
   readonly forger: Forger;
   readonly locks: LockWorkload | null;
-  readonly actors: ActorWorkload | null;
+  readonly actors: ActorWorkload | TransferWorkload | null;
   readonly listsAndWatches: ListWatchWorkload | null;
   readonly #plan: Plan;
   #isStopping = false;
@@ -62,10 +63,10 @@ class Run {
       this.locks?.checks.onClockSet(site);
     });
     this.forger = new Forger(world);
-    const { locks, actors } = plan.parameters;
-    this.actors = actors && new ActorWorkload(world, actors);
+    const { locks, actors, transfers } = plan.parameters;
+    this.actors = transfers ? new TransferWorkload(world, transfers) : actors && new ActorWorkload(world, actors);
     this.locks =
-      locks === null || actors !== null
+      locks === null || this.actors !== null
         ? null
         : new LockWorkload(
             world,
@@ -88,7 +89,7 @@ class Run {
 
   async go({ staysAvailable }: Spec): Promise<void> {
     const { world, workload } = this;
-    const { startsMs, parameters, faults, operations, requests, calls } = this.#plan;
+    const { startsMs, parameters, faults, operations, requests } = this.#plan;
     for (const site of world.sites)
       world.clockwork.after(startsMs[site.place] ?? 0, () => site.lives === 0 && world.start(site));
     if (!parameters.faultsFromStart) await this.#settle('the bootstrap');
@@ -96,7 +97,7 @@ class Run {
     for (const fault of faults) this.faults.plan(fault);
     for (const operation of operations) workload.plan(operation);
     this.locks?.begin(requests);
-    this.actors?.begin(calls);
+    this.actors?.begin(this.#plan);
     if (parameters.isForged) this.forger.forge(world.nowMs + parameters.busyMs);
     this.ledger.begin();
     if (parameters.isReckless || parameters.sizeVaries) this.#rescue();
@@ -106,6 +107,7 @@ class Run {
     this.faults.heal();
     this.ledger.heal();
     world.backend.isHealed = true;
+    if (world.postgres !== null) world.postgres.isFaulty = false;
     await this.#waitForResults();
     await this.#settle('healing');
     workload.endOwners();
@@ -271,6 +273,7 @@ export async function runCluster(
     ...listsAndWatches?.counts,
     ...locks?.counts,
     ...actors?.counts,
+    ...world.postgres?.server.counts,
   };
   return { violation, parameters: describeParameters(plan.parameters), counts, events, digest };
 }

@@ -6,6 +6,7 @@ import { drawSleep, drawTakeover, VOTERS } from './lock-takeovers.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
+import { drawRollback } from './rollback.ts';
 import { runCluster } from './run.ts';
 import { loadSystem, type System } from './system.ts';
 
@@ -68,6 +69,25 @@ const ON_POSTGRES: Spec = {
   },
 };
 
+const ON_UNRELIABLE_REGISTERS: Spec = {
+  ...ONLY_LOCKS,
+  isLong: true,
+  isSmall: true,
+  sizes: [1, 3],
+  surplus: [1, 1],
+  busyMs: [1000, 4000],
+  latencyMs: [[0.1, 3]],
+};
+
+const HOT_LOCKS: Spec = {
+  ...ONLY_LOCKS,
+  isLong: true,
+  sizes: [3],
+  busyMs: [1500, 2500],
+  latencyMs: [[0.05, 0.5]],
+  saveMs: [[0.05, 1]],
+};
+
 const FAULTY_LOCKS: Spec = {
   ...ONLY_LOCKS,
   isLong: true,
@@ -96,6 +116,13 @@ const FAULTY_LOCKS: Spec = {
 };
 
 const ACTORS: Spec = { isLong: true, actorCalls: [60, 200], locks: { requests: [0, 0] } };
+
+const TRANSFERS: Spec = {
+  isLong: true,
+  isSmall: true,
+  transferOrders: [30, 90],
+  locks: { requests: [0, 0], leasesMs: [500, 1000, 2000] },
+};
 
 const scenario = createClusterScenario;
 
@@ -193,6 +220,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       slow: [0, 3],
     },
   }),
+  scenario('snapshots', 'a voter restarts from an older snapshot of its disk, and copies the data again', {
+    isLong: true,
+    isSmall: true,
+    sizes: [3],
+    busyMs: [5000, 8000],
+    ledgerWrites: [60, 120],
+    plot: drawRollback,
+  }),
   scenario('one-loss', 'one machine is lost during a membership change, and the store keeps serving', {
     isLong: true,
     staysAvailable: true,
@@ -212,6 +247,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     surplus: [0, 2],
     locks: { requests: [10, 30] },
     faults: { wipe: [2, 6], damage: [0, 3], crash: [0, 2], nodeSplit: [0, 2], replace: [0, 1] },
+  }),
+  scenario('combining', 'many changes of one key wait on each node, and share writes', {
+    sizes: [3],
+    keys: [1, 1],
+    changes: [0.9],
+    operations: [40, 80],
+    busyMs: [30, 200],
+    faults: { break: [0, 2], kill: [0, 1] },
   }),
   scenario('memory', 'memory nodes restart one at a time, and lose nothing while clients contend for a key', {
     ...UNDER_LOAD,
@@ -273,6 +316,21 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { requests: [80, 200], isCrowd: true },
     faults: { crash: [0, 1], break: [1, 3], slow: [0, 3], partition: [0, 1], freeze: [0, 1] },
   }),
+  scenario('locks/stays', 'a lock stays with the node that keeps asking for it, and nothing fails', {
+    ...HOT_LOCKS,
+    locks: { requests: [90, 150], leasesMs: [1000], isHot: true },
+  }),
+  scenario('locks/stays-faults', 'locks stay while nodes fail and the registers are unreliable', {
+    ...HOT_LOCKS,
+    isSmall: true,
+    locks: { requests: [90, 180], leasesMs: [500, 1000], isHot: true, isBackendUnreliable: true },
+    faults: { kill: [0, 1], stop: [0, 1], freeze: [0, 1], nodeSplit: [0, 1] },
+  }),
+  scenario('locks/stays-postgres', 'locks stay in Postgres mode, while connections and nodes fail', {
+    ...ON_POSTGRES,
+    ...HOT_LOCKS,
+    locks: { requests: [90, 180], isHot: true },
+  }),
   scenario('locks/backend', 'registers answer late or with unknown outcomes, and hints are lost', {
     ...ONLY_LOCKS,
     isLong: true,
@@ -284,6 +342,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     saveMs: [[0.05, 1]],
     locks: { requests: [20, 50], leasesMs: [250, 500], isBackendUnreliable: true },
     faults: { kill: [0, 2], stop: [0, 1] },
+  }),
+  scenario('locks/shutdowns', 'nodes shut down gracefully while functions hold their locks', {
+    ...ONLY_LOCKS,
+    isLong: true,
+    sizes: [3],
+    busyMs: [1000, 2500],
+    locks: { requests: [40, 60], leasesMs: [2000] },
+    faults: { stop: [1, 2] },
   }),
   scenario('locks/takeovers', 'the node of a holder fails while other nodes wait for its lock', {
     ...ONLY_LOCKS,
@@ -312,13 +378,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     locks: { requests: [20, 50], leasesMs: [500, 1000, 2000], hasRoles: true },
   }),
   scenario('locks/roles-backend', 'leaders, singletons, { global } names, cron and once on unreliable registers', {
-    ...ONLY_LOCKS,
-    isLong: true,
-    isSmall: true,
-    sizes: [1, 3],
-    surplus: [1, 1],
-    busyMs: [1000, 4000],
-    latencyMs: [[0.1, 3]],
+    ...ON_UNRELIABLE_REGISTERS,
     locks: { requests: [20, 50], leasesMs: [500, 1000], hasRoles: true, isBackendUnreliable: true },
   }),
   scenario('locks/postgres', 'locks in Postgres mode, while connections and nodes fail', {
@@ -352,9 +412,42 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     replaceAfterMs: [20_000],
     plot: (random, parameters) => random.pick([drawTakeover, drawSleep])(random, parameters),
   }),
+  scenario('actors/backend', 'durable actors on unreliable registers, while their hosts crash and restart', {
+    ...ON_UNRELIABLE_REGISTERS,
+    ...ACTORS,
+    locks: { requests: [0, 0], leasesMs: [500, 1000], isBackendUnreliable: true },
+    faults: { crash: [0, 1], stop: [0, 1], kill: [0, 1] },
+  }),
   scenario('actors/postgres', 'actors in Postgres mode, while connections and nodes fail', {
     ...ON_POSTGRES,
     ...ACTORS,
+    faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
+  }),
+  scenario('transfers/faults', 'accounts send each other money while nodes are partitioned, pause and restart', {
+    ...FAULTY_LOCKS,
+    ...TRANSFERS,
+    sizes: [3],
+    faults: { ...FAULTY_LOCKS.faults, sleep: [0, 0], blackout: [0, 1] },
+  }),
+  scenario('transfers/takeovers', 'a host of accounts fails for longer than its lease', {
+    ...ONLY_LOCKS,
+    ...TRANSFERS,
+    sizes: [VOTERS],
+    replaceAfterMs: [20_000],
+    plot: (random, parameters) => random.pick([drawTakeover, drawSleep])(random, parameters),
+  }),
+  scenario('transfers/backend', 'accounts on unreliable registers, while their hosts crash, pause and restart', {
+    ...ON_UNRELIABLE_REGISTERS,
+    ...TRANSFERS,
+    sizes: [1],
+    surplus: [1, 2],
+    locks: { requests: [0, 0], leasesMs: [500, 1000], isBackendUnreliable: true },
+    faults: { crash: [0, 1], stop: [0, 1], kill: [0, 1], freeze: [0, 2] },
+  }),
+  scenario('transfers/postgres', 'accounts in Postgres mode, while connections and nodes fail', {
+    ...ON_POSTGRES,
+    ...TRANSFERS,
+    surplus: [0, 1],
     faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
   }),
   scenario('everything', 'all kinds of faults and operations at once', {

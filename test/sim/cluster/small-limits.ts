@@ -10,6 +10,12 @@ const limit = (module: string, name: string, from: string, to: number): ModuleRe
   to: `const ${name} = ${to};`,
 });
 
+const wrap = (module: string, hook: string, from: string): ModuleReplacement => ({
+  module,
+  from,
+  to: `(at.env.${hook} ?? ((registers) => registers))(${from})`,
+});
+
 export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/storage/keys/key-table', 'CACHED_BYTES_MAX', '4 * 1024 * 1024', 0),
   limit('kv/storage/keys/text-map', 'FIRST_WORDS', '128', 8),
@@ -17,28 +23,45 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/bucket/acceptor/mass-expiry', 'DEFERRED_KEYS_MIN', '1000', 1),
   limit('kv/bucket/acceptor/mass-expiry', 'TICK_BYTES_MAX', '128 * 1024', 1),
   limit('kv/bucket/wire', 'REQUESTS_MAX', '64', 1),
+  limit('kv/backends/postgres/duties', 'IDLE_PURGE_MS', '30_000', 3000),
+  limit('kv/backends/postgres/duties', 'PURGE_MS', '10_000', 200),
+  limit('kv/backends/postgres/exchange', 'HINTED_BATCHES_MAX', '50', 3),
+  limit('kv/backends/postgres/exchange', 'RETENTION', '60_000_000', 1_000_000),
+  limit('kv/backends/postgres/exchange', 'WRITER_RETENTION', '600_000_000', 20_000_000),
+  limit('kv/backends/postgres/functions', 'BATCHES_PER_LAP', '256', 4),
   limit('kv/backends/redis/scripts', 'PAGE_BYTES', '1 << 20', 200),
+  limit('kv/backends/redis/scripts', 'MEMBERS_AT_ONCE', '32', 2),
   limit('kv/backends/redis/garbage', 'SWEEP_MS', '120_000', 3000),
   limit('kv/membership/transfer-server', 'PAGE_BYTES', '256 * 1024', 100),
   limit('kv/membership/transfer-client', 'KEYS_PER_QUERY', '2000', 2),
   limit('kv/membership/transfer-client', 'FEW_CHANGES', '1000', 0),
   limit('kv/storage/journal', 'WASTE_BYTES_MIN', '4 * 2 ** 20', 1000),
   limit('kv/storage/checkpoint', 'BATCH_BYTES_MIN', '256 * 1024', 200),
-  limit('kv/coordination/lock-server/lock-table', 'QUEUED_MAX', '200', 2),
+  limit('kv/coordination/lock-server/local-queue', 'QUEUED_MAX', '200', 2),
   limit('kv/coordination/lock-server/lock-table', 'OPERATIONS_MAX', '128', 3),
   limit('kv/coordination/lock-server/server', 'SWEEP_AFTER_MS', '60_000', 1000),
   limit('kv/coordination/leases/lease-watcher', 'DISCOVER_MS', '60_000', 2000),
-  // A run can put unreliable-registers.ts between the lock server and its backend.
-  {
-    module: 'kv/node/coordination',
-    from: 'new PaxosRegisters(at, LOCK_BUCKET)',
-    to: '(at.env.wrapRegisters ?? ((registers) => registers))(new PaxosRegisters(at, LOCK_BUCKET))',
-  },
+  limit('kv/actors/rows/rows', 'CHANGES_BYTES_MAX', '8192', 600),
+  limit('kv/actors/rows/tree', 'PAGE_BYTES', '4096', 400),
+  limit('kv/actors/rows/pages', 'CACHED_BYTES_MAX', 'HEAP_BYTES_MAX / 128', 8000),
+  limit('kv/actors/collector', 'LATE_WRITE_MS', '60_000', 8000),
+  limit('kv/actors/mail/mailbox', 'ENTRIES_PER_LISTING', '256', 6),
+  limit('kv/actors/entry', 'MESSAGES_MAX', '256', 3),
+  limit('kv/actors/events', 'EVENTS_PER_READ', '64', 4),
+  limit('kv/actors/writer', 'CHORES_MS', '60_000', 4000),
+  limit('kv/actors/wakeups', 'LIST_MS', '60_000', 3000),
+  // A run can put unreliable-registers.ts between the registers and their users.
+  wrap('kv/node/coordination', 'wrapServerRegisters', 'new PaxosRegisters(at, LOCK_BUCKET)'),
+  wrap(
+    'kv/coordination/registers',
+    'wrapThreadRegisters',
+    'new ThreadRegisters(at, LOCK_BUCKET, () => noServiceError(at))',
+  ),
   // A run can use the simulated database of ../postgres/database.ts.
   {
-    module: 'kv/backends/postgres/postgres',
-    from: 'export async function openPostgres(url, host) {',
-    to: 'export async function openPostgres(url, host) { return new PostgresBackend(host.env.connectPostgres, host);',
+    module: 'kv/node/instances/service',
+    from: 'await connectToPostgres(',
+    to: 'host.env.connectPostgres ?? await connectToPostgres(',
   },
   // Time-sliced work does one step per slice, and pauses long enough for a message to arrive between two slices.
   { module: 'kv/servers/time-slicing', from: 'this.#leftMs -= nowMs - beforeMs;', to: 'this.#leftMs = 0;' },

@@ -3,23 +3,27 @@
  * (../replace.ts). The simulation must take every value that it uses from the result, because a copy has its own
  * classes and module state.
  */
-import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
 import type * as LocalModule from '../../../kv/bucket/context.ts';
+import type * as ChangeLoopModule from '../../../kv/backends/change-loop.ts';
 import type * as RegistersModule from '../../../kv/backends/registers.ts';
 import type * as ScriptsModule from '../../../kv/backends/redis/scripts.ts';
 import type * as RedisModule from '../../../kv/backends/redis/backend.ts';
+import type * as PostgresModule from '../../../kv/backends/postgres/postgres.ts';
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/coordination/lock-server/messages.ts';
+import type * as ThreadRegistersModule from '../../../kv/coordination/registers.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
 import type * as InternalModule from '../../../runtime/internal.ts';
 import type * as SupervisorsModule from '../../../supervisors/index.ts';
+import type * as TablesModule from '../postgres/tables.ts';
 import { repositoryRoot } from '../../../scripts/repository.ts';
-import { replaceOnce } from '../replace.ts';
+import { replacedOnce } from '../replace.ts';
 
 export type { Hold, Quorate, QuorateOptions } from '../../../kv/index.ts';
 export type { Entry, Key } from '../../../kv/paxos/messages.ts';
@@ -49,11 +53,15 @@ export type System = Pick<
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof RedisModule, 'openRedis'> &
   Pick<typeof RegistersModule, 'KEEP'> &
+  Pick<typeof ChangeLoopModule, 'ChangeLoop'> &
+  Pick<typeof PostgresModule, 'PostgresBackend'> &
+  Pick<typeof TablesModule, 'Tables' | 'RolledBack'> &
   Pick<typeof LocalModule, 'localBucket'> &
   Pick<typeof WireModule, 'pushReply' | 'replyTerm'> &
   Pick<typeof LockMessagesModule, 'LOCK_BUCKET' | 'LOCK_SERVER'> &
   Pick<typeof SupervisorsModule, 'GenServer' | 'Supervisor' | 'Next' | 'CallError' | 'StartError'> &
   Pick<typeof InternalModule, 'innerOf'> &
+  Pick<typeof ThreadRegistersModule, 'registersAt'> &
   Pick<typeof ReplicaModule, 'storageAt'> &
   Pick<typeof ExitModule, 'Exit'>;
 
@@ -67,17 +75,22 @@ export interface ModuleReplacement {
 const MODULES = [
   'kv/index',
   'kv/bucket/context',
+  'kv/backends/change-loop',
   'kv/backends/registers',
+  'kv/backends/postgres/postgres',
   'kv/backends/redis/backend',
   'kv/backends/redis/scripts',
   'kv/bucket/wire',
   'kv/coordination/lock-server/messages',
+  'kv/coordination/registers',
   'kv/storage/replica',
   'runtime/internal',
   'runtime/term/exit-reason',
   'supervisors/index',
+  'test/sim/postgres/tables',
 ] as const;
-const PARTS = ['runtime', 'supervisors', 'kv'] as const;
+/** The model of the SQL counts as a part of the library, so that controls and limits apply to it. */
+const PARTS = ['runtime', 'supervisors', 'kv', 'test/sim/postgres'] as const;
 const COMPILED = fileURLToPath(new URL('../../../', import.meta.url));
 const CONTEXT = 'runtime/process/context.js';
 
@@ -96,11 +109,21 @@ export async function loadSystem(replacements: readonly ModuleReplacement[] = []
     // All copies share one AsyncLocalStorage, because on Node.js 20 each one that was ever used slows down every
     // promise.
     writeFileSync(join(directory, CONTEXT), `export * from ${JSON.stringify(pathToFileURL(join(COMPILED, CONTEXT)))};`);
-    for (const { module, from, to } of replacements) replaceOnce(join(directory, `${module}.js`), from, to);
+    for (const [file, source] of patchedModules(replacements)) writeFileSync(join(directory, file), source);
     return await importFrom(directory);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+/** The new source of each file that the replacements change. Throws if a replacement does not apply. */
+export function patchedModules(replacements: readonly ModuleReplacement[]): Map<string, string> {
+  const sources = new Map<string, string>();
+  for (const { module, from, to } of replacements) {
+    const file = `${module}.js`;
+    sources.set(file, replacedOnce(file, sources.get(file) ?? readFileSync(join(COMPILED, file), 'utf8'), from, to));
+  }
+  return sources;
 }
 
 async function importFrom(directory: string): Promise<System> {

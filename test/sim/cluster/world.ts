@@ -3,6 +3,7 @@
  * `workload.ts` runs operations on them, and `checks.ts` checks their invariants.
  */
 import type { Registers } from '../../../kv/backends/registers.ts';
+import type { ThreadRegisters } from '../../../kv/backends/thread-registers.ts';
 import { leaseTimes } from '../../../kv/coordination/leases/lease.ts';
 import type { Storage } from '../../../kv/storage/storage.ts';
 import type { StoredAcceptor } from '../../../kv/storage/table.ts';
@@ -12,7 +13,7 @@ import { SimulatedPostgres } from '../postgres/database.ts';
 import type { LockParameters } from './lock-plan.ts';
 import type { Parameters } from './parameters.ts';
 import type { BucketContext, QuorateOptions, System } from './system.ts';
-import { BackendState, UnreliableRegisters } from './unreliable-registers.ts';
+import { BackendState, UnreliableRegisters, UnreliableThreadRegisters } from './unreliable-registers.ts';
 
 export type { Site } from '../../../kv/tools/testing/world.ts';
 
@@ -32,7 +33,7 @@ export class World extends SimulatedWorld {
     super({ system, seed, latencyMs, saveMs, print });
     this.system = system;
     this.parameters = parameters;
-    this.postgres = parameters.postgres && new SimulatedPostgres(this, parameters.postgres);
+    this.postgres = parameters.postgres && new SimulatedPostgres(this, parameters.postgres, latencyMs);
     for (let place = 0; place < parameters.machines; place++) {
       const skewMs = this.random.between(-parameters.skewMs, parameters.skewMs);
       const rate = 1 + this.random.between(-CLOCK_ERROR, CLOCK_ERROR);
@@ -46,14 +47,24 @@ export class World extends SimulatedWorld {
     const options = { clusterSize, netTicktimeMs, storage, replaceAfterMs, bootstrap } as const;
     if (locks === null) return { ...options, locks: false };
     const life = site.life as Incarnation;
-    // small-limits.ts makes the library call this function.
-    const wrapRegisters = (inner: Registers): Registers => new UnreliableRegisters(inner, this, life, locks);
-    if (locks.backendFaults > 0) Object.assign(life.env, { wrapRegisters });
+    // small-limits.ts makes the library call these functions.
+    const wrappers = {
+      wrapServerRegisters: (inner: Registers) => new UnreliableRegisters(inner, this, life, locks),
+      wrapThreadRegisters: (inner: ThreadRegisters) => new UnreliableThreadRegisters(inner, this, life, locks),
+    };
+    if (locks.backendFaults > 0) Object.assign(life.env, wrappers);
     const leaseMs = locks.leasesMs[site.place] as number;
     if (this.postgres === null) return { ...options, leaseMs };
     Object.assign(life.env, { connectPostgres: this.postgres.connectFrom(life) });
     const unset = { peers: undefined, dataDir: undefined, cookie: undefined } as object;
     return { ...unset, postgres: 'postgres://simulated', netTicktimeMs, leaseMs };
+  }
+
+  /** A machine loses Postgres when it is partitioned from most other machines. */
+  isPartitioned(place: number, direction: 'request' | 'reply'): boolean {
+    const isBlocked = ({ place: other }: Site): boolean =>
+      direction === 'request' ? this.network.isBlocked(place, other) : this.network.isBlocked(other, place);
+    return 2 * this.sites.filter(isBlocked).length >= this.sites.length;
   }
 
   /** The bucket that the scenario tests. */

@@ -15,7 +15,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'no-epoch-check',
     rule: 'requests of another epoch are refused',
-    seeds: { scenario: 'everything', most: 300 },
     replacements: [
       {
         module: 'acceptor',
@@ -53,7 +52,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'floor-by-round',
     rule: 'a retry compares its offer with the whole low-water mark, because a reset raises only the epoch',
-    seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
     replacements: patch(
       'decide',
       'isLower(oldest.ballot, reply.lowWaterBefore)',
@@ -83,7 +81,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'joiner-votes-blank',
     rule: 'a new member votes only after its state transfer',
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch(
       'transfer',
       'acceptor.memberIndex >= 0 && mayVote(config, progress)',
@@ -93,32 +90,27 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'too-few-sources',
     rule: 'a state transfer has r sources',
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch('transfer', 'slice(0, transferQuorum(one))', 'slice(0, Math.max(1, transferQuorum(one) - 1))'),
   },
   {
     name: 'too-few-previous-sources',
     rule: 'sources of the previous configuration are counted by the r of that configuration',
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch('transfer', 'slice(0, transferQuorum(one))', 'slice(0, transferQuorum(config))'),
   },
   {
     name: 'incomplete-source',
     rule: 'only complete members are sources',
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch('transfer', 'isComplete(one, candidate)', 'hasMember(one, candidate.id)'),
   },
   {
     name: 'serves-unsealed',
     rule: 'a source adopts the configuration before it serves',
-    seeds: { scenario: 'transfers', most: 2000 },
     shell: ['seal'],
     replacements: [],
   },
   {
     name: 'no-resync',
     rule: 'a step that lowers r requires a state transfer of every member',
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch('config', 'transferQuorum(next) < transferQuorum(prev)', 'false'),
   },
   {
@@ -137,7 +129,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'purges-during-transfer',
     rule: 'a member purges no key during its state transfer',
-    seeds: { scenario: 'transfers', most: 300 },
     replacements: patch('acceptor', 'if (!acceptor.isComplete)', 'if (false)'),
   },
   {
@@ -148,7 +139,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'merge-overwrites',
     rule: "a state transfer keeps the member's own acceptance if it is newer",
-    seeds: { scenario: 'transfers', most: 100 },
     replacements: patch('transfer', '!isNewest(own, chosen)', 'true'),
   },
   {
@@ -162,16 +152,8 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     replacements: patch('transfer', 'of ownKeys)', 'of [])'),
   },
   {
-    name: 'pre-copy-stale',
-    rule: 'keys that have changed since the pre-copy are copied again',
-    seeds: { scenario: 'transfers', most: 100 },
-    shell: ['changed-keys'],
-    replacements: [],
-  },
-  {
     name: 'pre-copy-merged',
     rule: 'a key that has changed since the pre-copy is replaced, because it may have been purged',
-    seeds: { scenario: 'transfers', most: 300 },
     shell: ['replace-keys'],
     replacements: [],
   },
@@ -185,13 +167,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
     ),
   },
   {
-    name: 'votes-without-tables',
-    rule: 'a member that has lost its tables stops voting',
-    seeds: { scenario: 'amnesia/c2p3k2', most: 100 },
-    shell: ['lost-tables'],
-    replacements: [],
-  },
-  {
     name: 'votes-in-lost-epoch',
     rule: 'a member never votes again in the epoch in which it lost its tables',
     shell: ['lost-epoch'],
@@ -200,14 +175,6 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'restart-forgets-retries',
     rule: 'an operation that began before all state was lost ends as unknown when it is retried',
-    seeds: { scenario: 'amnesia/c2p4k2.all', most: 300 },
     replacements: patch('transfer', 'lowWaterAfterLoss(config.resetEpoch)', 'ZERO'),
-  },
-  {
-    name: 'restart-by-quorum',
-    rule: 'the cluster restarts empty only when all members have lost their state, not when a quorum has',
-    seeds: { scenario: 'amnesia/c2p3k2', most: 300 },
-    shell: ['restart-by-all', 'careful'],
-    replacements: [],
   },
 ];

@@ -4,9 +4,13 @@ import type { Control } from './control.ts';
 
 export const ROUND_CONTROLS: readonly Control[] = [
   {
+    name: 'quorum-of-one',
+    rule: 'a quorum is a majority',
+    replacements: patch('quorum', 'return Math.floor(size / 2) + 1', 'return 1'),
+  },
+  {
     name: 'fast-by-quorum',
     rule: 'a fast value needs all members',
-    seeds: { scenario: 'one-configuration', most: 100 },
     replacements: patch(
       'attempt',
       'operation.okCount === config.members.length) {',
@@ -16,13 +20,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'unanimous-ignored',
     rule: 'a proposer adopts a fast value that all replies report',
-    seeds: { scenario: 'one-configuration', most: 100 },
     replacements: patch('quorum', 'return unanimous ?', 'return false ?'),
   },
   {
     name: 'highest-dominates',
     rule: 'a classic acceptance dominates a fast one, regardless of their ballots',
-    seeds: { scenario: 'one-configuration', most: 300 },
     replacements: [
       {
         module: 'quorum',
@@ -39,13 +41,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'no-promise-check',
     rule: 'an Accept below the promise is refused',
-    seeds: { scenario: 'one-configuration', most: 100 },
     replacements: patch('acceptor', 'if (isLower(m.ballot, entry.promised))', 'if (false)'),
   },
   {
     name: 'erase-on-one',
     rule: 'an erase needs the observations of a quorum',
-    seeds: { scenario: 'one-configuration', most: 100 },
     replacements: patch(
       'decide',
       'countObservations(operation.life, replies) < quorumSize(config.size)',
@@ -55,13 +55,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'read-without-write-back',
     rule: 'a read writes back a value that is not known to be chosen',
-    seeds: { scenario: 'one-configuration', most: 300 },
     replacements: patch('read', 'return knownChosen(chosen, replies, config) ?', 'return true ?'),
   },
   {
     name: 'fast-known-by-quorum',
     rule: 'a fast value is known to be chosen only when all members report it',
-    seeds: { scenario: 'one-configuration', most: 300 },
     replacements: patch(
       'quorum',
       'count >= (chosen.fast ? config.members.length : quorumSize(config.size))',
@@ -71,13 +69,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'retry-forgets-its-ballots',
     rule: 'a retry recognizes its own ballots in the history',
-    seeds: { scenario: 'one-configuration', most: 100 },
     replacements: patch('decide', 'historyOf(cell).findIndex((h) => isOwnBallot(h, operation))', '-1'),
   },
   {
     name: 'retry-sees-newest-only',
     rule: 'a retry recognizes its own ballots even after later changes',
-    seeds: { scenario: 'one-configuration', most: 300 },
     replacements: patch(
       'decide',
       'historyOf(cell).findIndex((h) => isOwnBallot(h, operation))',
@@ -92,7 +88,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'no-floor',
     rule: 'an Accept below the low-water mark is refused for an unknown key',
-    seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: [
       {
         module: 'acceptor',
@@ -104,13 +99,11 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'floor-unknown-to-retries',
     rule: 'a retry ends as unknown if the key was purged after its offer',
-    seeds: { scenario: 'one-configuration', most: 1500 },
     replacements: patch('decide', 'replies.some((reply) => isLower(oldest.ballot, reply.lowWaterBefore))', 'false'),
   },
   {
     name: 'forget-after-quorum',
     rule: 'a key is purged only after all members have accepted the tombstone',
-    seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: patch(
       'attempt',
       'countBits(operation.accepted) === config.members.length',
@@ -125,7 +118,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'no-floor-fast',
     rule: 'a Prepare below the low-water mark is refused for an unknown key',
-    seeds: { scenario: 'one-configuration', most: 1000 },
     replacements: [
       {
         module: 'acceptor',
@@ -155,7 +147,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'empty-unsealed',
     rule: 'an empty result must be known to be chosen',
-    seeds: { scenario: 'forgetting', most: 300 },
     replacements: [
       { module: 'read', from: 'return knownChosen(', to: 'return !chosen.cell.live || knownChosen(' },
       {
@@ -168,7 +159,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'cut-ignored',
     rule: 'a retry ends as unknown if its offer may have been dropped from the bounded history',
-    seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 1' },
       { module: 'decide', from: 'if (cell !== null && mayHaveDropped(cell, oldest.ballot))', to: 'if (false)' },
@@ -177,18 +167,12 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'crowd-ignored',
     rule: 'a retry allows for other proposers having pushed all of its changes out of the history',
-    seeds: { scenario: 'losing/c6p2k2', most: 1000 },
-    replacements: [
-      { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 2' },
-      { module: 'change', from: '.size >= HISTORY_MAX - 1', to: '.size >= HISTORY_MAX' },
-    ],
+    replacements: patch('change', '.size >= HISTORY_MAX - 1', '.size >= HISTORY_MAX'),
   },
   {
     name: 'newer-dropped-first',
     rule: 'the history drops the oldest change of a proposer first',
-    seeds: { scenario: 'losing/c6p2k2', most: 1000 },
     replacements: [
-      { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 3' },
       { module: 'change', from: 'history.findLastIndex(({ proposer }, i)', to: 'history.findIndex(({ proposer }, i)' },
       { module: 'change', from: 'at > 1 ? at : -1', to: 'at' },
     ],
@@ -230,7 +214,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'lifetimes-by-counter',
     rule: 'a lifetime is identified by a ballot, not by a counter per key',
-    seeds: { scenario: 'lifetimes', most: 100 },
     replacements: patch(
       'change',
       'bindAt(draft.bind, b)',
@@ -245,7 +228,6 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'fast-by-three-quarters',
     rule: 'a fast value needs all members, even in a cluster of four',
-    seeds: { scenario: 'lifetimes', most: 100 },
     replacements: patch(
       'attempt',
       'operation.okCount === config.members.length) {',

@@ -57,7 +57,31 @@ function writeFrom(stage: Stage, kind: 'put' | 'change', clock = 0): void {
   stage.round('Y', 'ABC');
 }
 
+/** X is chosen and read, but its replies are lost. X retries after the cluster has restarted empty. */
+function retryAfterRestart(stage: Stage, clock: number): void {
+  stage.proposer('X', clock);
+  stage.put('X');
+  stage.deliverSilently('X', 'ABC', 'prepare');
+  readFrom(stage, 'V', 'ABC');
+  stage.restartEmpty();
+  stage.learnConfig('X');
+  stage.round('X', 'ABC');
+  readFrom(stage, 'Z', 'ABC');
+}
+
 export const EPOCH_SCRIPTS: readonly Script[] = [
+  {
+    control: 'restart-forgets-retries',
+    story: 'X is applied and read; the cluster restarts empty; the retry of X applies it again',
+    members: 'ABC',
+    steps: (stage) => retryAfterRestart(stage, 0),
+  },
+  {
+    control: 'floor-by-round',
+    story: 'X is applied at round 101; the cluster restarts empty, which raises no round; the retry applies X again',
+    members: 'ABC',
+    steps: (stage) => retryAfterRestart(stage, 100),
+  },
   {
     control: 'round-below-acceptance',
     story: 'X is chosen at round 101; a new proposer changes the key at round 1 of the next epoch',
@@ -242,6 +266,23 @@ export const EPOCH_SCRIPTS: readonly Script[] = [
       readFrom(stage, 'U', 'AB', 20);
       stage.merge('A');
       readFrom(stage, 'Z', 'AB');
+    },
+  },
+  {
+    control: 'pre-copy-merged',
+    story: 'D copies X before it joins; X is erased and purged; D replaces C and brings X back',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.disconnect('X', 'C');
+      stage.put('X', true);
+      stage.round('X', 'AB');
+      stage.preCopy('D', 'AB');
+      purge(stage, 'Y', 'ABC', 8);
+      readFrom(stage, 'U', 'AB', 20);
+      replace(stage, 'C', 'D');
+      stage.transfer('D', 'AB');
+      readFrom(stage, 'Z', 'AD');
     },
   },
   {

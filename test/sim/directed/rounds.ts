@@ -1,6 +1,6 @@
 /**
- * Scripts within one configuration. They cover fast values, retries, erasing and purging. A to D are members, and U to
- * Z are proposers. The letter of a proposer also stands for the value that it writes.
+ * Scripts within one configuration. They cover fast values, retries, erasing and purging. A to D are members, and other
+ * letters are proposers. The letter of a proposer also stands for the value that it writes.
  */
 import type { Script } from './script.ts';
 import type { Stage } from './stage.ts';
@@ -37,6 +37,24 @@ function applyAndPurge(stage: Stage, members: string): void {
   stage.round('Y', members);
   stage.deliver('Y', members, 'purge');
   readFrom(stage, 'U', members, 20);
+}
+
+/** Each of these new proposers changes the key once. A repeated letter is a further change of the same proposer. */
+function changeFromEach(stage: Stage, names: string): void {
+  for (const [i, name] of [...names].entries()) {
+    if (names.indexOf(name) === i) stage.proposer(name, 100 * (i + 1));
+    stage.change(name);
+    stage.round(name, 'ABC');
+  }
+}
+
+/** X retries until it has an outcome, and a new proposer then reads the key. */
+function retryAndRead(stage: Stage): void {
+  for (let i = 0; i < 3; i++) {
+    stage.retry('X');
+    stage.round('X', 'ABC');
+  }
+  readFrom(stage, 'Z', 'ABC', 10_000);
 }
 
 export const ROUND_SCRIPTS: readonly Script[] = [
@@ -224,6 +242,57 @@ export const ROUND_SCRIPTS: readonly Script[] = [
       stage.round('Y', 'ABC');
       stage.retry('Y');
       stage.round('Y', 'ABC');
+    },
+  },
+  {
+    control: 'erase-on-one',
+    story: 'only A sees the owner of X exit; W erases the key',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.put('X', true);
+      stage.deliver('X', 'ABC', 'prepare');
+      stage.proposer('W', 8);
+      stage.erase('W', 'A', 'A');
+      stage.round('W', 'ABC');
+    },
+  },
+  {
+    control: 'floor-unknown-to-retries',
+    story: 'X is applied, read, erased and purged; its retry finds nothing and applies it again',
+    members: 'ABC',
+    steps: (stage) => {
+      applyAndPurge(stage, 'ABC');
+      retryAndRead(stage);
+    },
+  },
+  {
+    control: 'crowd-ignored',
+    story: 'X is applied; 16 changes of 15 other proposers push it out of the history; its retry applies it again',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.change('X');
+      stage.deliver('X', 'ABC', 'prepare');
+      stage.deliverSilently('X', 'ABC', 'accept');
+      changeFromEach(stage, 'abcdefghijklmnoo');
+      retryAndRead(stage);
+    },
+  },
+  {
+    control: 'newer-dropped-first',
+    story: 'X makes three changes; a full history drops the second and keeps the first; the second is applied again',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.change('X');
+      stage.round('X', 'ABC');
+      stage.change('X');
+      stage.deliverSilently('X', 'ABC', 'accept');
+      stage.change('X');
+      stage.round('X', 'ABC');
+      changeFromEach(stage, 'abcdefghijklmn');
+      retryAndRead(stage);
     },
   },
   {

@@ -1,8 +1,8 @@
 /**
  * A directed script is one handwritten schedule. It passes with all rules, and fails when its control disables a rule.
  */
-import { Stage } from './stage.ts';
-import type { ShellRule } from '../controls/control.ts';
+import { Violation } from '../invariants.ts';
+import { Stage, type StageOptions } from './stage.ts';
 import type { Cores } from '../cores.ts';
 
 export interface Script {
@@ -15,8 +15,18 @@ export interface Script {
 }
 
 /** Runs the script, and returns the violation or null. */
-export function play(script: Script, cores: Cores, off: readonly ShellRule[] = []): string | null {
-  const stage = new Stage(cores, script.members, off);
-  script.steps(stage);
-  return stage.check();
+export function play(
+  script: Pick<Script, 'members' | 'steps'>,
+  cores: Cores,
+  options: StageOptions = {},
+): string | null {
+  const stage = new Stage(cores, script.members, options);
+  try {
+    script.steps(stage);
+    stage.finish();
+    return null;
+  } catch (error) {
+    if (error instanceof Violation) return error.message;
+    throw error;
+  }
 }

@@ -1,22 +1,24 @@
 /**
  * Runs members and proposers under the full control of a script, without timers, randomness or a network. Every message
  * stays available after it was sent. The script chooses the next message, its recipients, and whether the replies
- * arrive. At the end, the simulation's invariants and linearizability are checked.
+ * arrive. At the end, the lineage and linearizability are checked. A step that breaks an invariant throws a
+ * `Violation`.
  *
  * An impossible step, such as the delivery of a message that was never sent, does nothing. This lets one script take
  * different paths with and without its rule.
  */
+import { describeCell } from '../describe.ts';
 import { History } from '../history.ts';
-import { Invariants, Violation } from '../invariants.ts';
+import { Invariants } from '../invariants.ts';
 import { memberIndexOf } from '../../../kv/paxos/quorum.ts';
 import type { Acceptor, AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
-import { lowWaterAbove } from '../../../kv/paxos/ballot.ts';
+import { describeBallot, lowWaterAbove } from '../../../kv/paxos/ballot.ts';
 import { bindOf, EMPTY, NOTHING_HELD, type Change } from '../../../kv/paxos/change.ts';
 import type { Outcome } from '../../../kv/paxos/decide.ts';
 import type { Ballot, Bind, Cell, Config, Member, Lifetime, RegisterRequest } from '../../../kv/paxos/messages.ts';
 import type { Operation } from '../../../kv/paxos/operation.ts';
 import type { Proposer, ProposerEffect } from '../../../kv/paxos/proposer-state.ts';
-import type { SourceState } from '../../../kv/paxos/transfer.ts';
+import { isComplete, type Progress, type SourceState } from '../../../kv/paxos/transfer.ts';
 import { firstConfig, type Step } from '../../../kv/membership/config.ts';
 import type { ClusterConfig } from '../../../kv/storage/hard-state.ts';
 import type { ShellRule } from '../controls/control.ts';
@@ -37,6 +39,12 @@ interface ScriptedProposer {
   readonly sent: Sent[];
 }
 
+export interface StageOptions {
+  readonly off?: readonly ShellRule[] | undefined;
+  /** Receives one line per event. */
+  readonly trace?: (line: string) => void;
+}
+
 /** Returns the configuration entry for the member with this letter. */
 export function memberOf(name: string): Member {
   return { name, id: name };
@@ -46,6 +54,7 @@ export class Stage {
   newest: ClusterConfig;
   readonly #cores: Cores;
   readonly #off: readonly ShellRule[];
+  readonly #trace: StageOptions['trace'];
   readonly #invariants = new Invariants();
   readonly #history = new History();
   readonly #acceptors = new Map<string, Acceptor>();
@@ -53,6 +62,7 @@ export class Stage {
   readonly #lostEpochs = new Map<string, number>();
   /** The states that each member has read from its sources and has not merged yet. */
   readonly #copies = new Map<string, readonly SourceState[] | null>();
+  readonly #preCopied = new Set<string>();
   readonly #proposers = new Map<string, ScriptedProposer>();
   readonly #open = new Map<Operation, HistoryOperation | null>();
   readonly #erases = new Map<number, true>();
@@ -60,7 +70,8 @@ export class Stage {
   #nowMs = 0;
 
   /** `members` contains one letter for each initial member. */
-  constructor(cores: Cores, members: string, off: readonly ShellRule[] = []) {
+  constructor(cores: Cores, members: string, { off = [], trace }: StageOptions) {
+    this.#trace = trace;
     this.#cores = cores;
     this.#off = off;
     this.newest = firstConfig('c', members.length, [...members].map(memberOf), 'memory');
@@ -215,8 +226,10 @@ export class Stage {
   /** Decides the next configuration. No member or proposer knows it yet. */
   decide(step: Step): void {
     this.newest = this.#cores.nextConfig(this.newest, step);
+    this.#trace?.(`epoch ${this.newest.epoch} is decided: ${JSON.stringify(step)}`);
     this.#invariants.onConfig(this.newest);
     this.#copies.clear();
+    this.#checkCopies();
   }
 
   /** These members adopt the newest configuration. */
@@ -226,11 +239,22 @@ export class Stage {
 
   /** The member loses its table and keeps its id. */
   lose(name: string): void {
+    this.#trace?.(`${name} loses its table`);
     this.#acceptors.delete(name);
     this.#copies.delete(name);
     this.#syncedEpochs.delete(name);
     if (!this.#off.includes('lost-epoch')) this.#lostEpochs.set(name, this.newest.epoch);
     this.adopt(name);
+  }
+
+  /** All members lose their tables, and the cluster restarts empty in the next epoch. */
+  restartEmpty(): void {
+    const { members } = this.newest;
+    const names = members.map(({ id }) => id).join('');
+    for (const name of names) this.lose(name);
+    this.#history.answer(this.#history.call(KEY, -1, 'lost'), null);
+    this.decide({ kind: 'restart', members });
+    for (const name of names) this.transfer(name, names);
   }
 
   /** The proposer learns the configuration of this epoch, which defaults to the newest. */
@@ -240,16 +264,17 @@ export class Stage {
     this.#propose(name, (proposer, out) => this.#cores.stepConfig(proposer, config, all, this.#nowMs, out));
   }
 
+  /** A node that is not a member yet copies the key. Its state transfer then treats the key as changed (7.9). */
+  preCopy(name: string, sources: string): void {
+    this.#cores.applyTransfer(this.#at(name), this.newest, this.#statesOf(sources), [KEY]);
+    this.#preCopied.add(name);
+  }
+
   /** If the member needs a state transfer, it reads the key from as many candidates as it needs, in this order. */
   copy(name: string, candidates: string): void {
     this.adopt(this.#off.includes('seal') ? name : name + candidates);
     if (this.#at(name).isComplete || this.#lostEpochs.get(name) === this.newest.epoch) return;
-    const states = [...candidates].map((id) => {
-      const { lowWater, keys } = this.#at(id);
-      const entries = Array.from(keys, ([key, entry]) => [key, { ...entry }] as const);
-      return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, lowWater, entries };
-    });
-    this.#copies.set(name, this.#cores.selectSources(this.newest, states));
+    this.#copies.set(name, this.#cores.selectSources(this.newest, this.#statesOf(candidates)));
   }
 
   /** The member merges what it has read, which completes its state transfer. */
@@ -257,9 +282,12 @@ export class Stage {
     const states = this.#copies.get(name) ?? null;
     if (states === null) return;
     this.#copies.delete(name);
+    if (this.#preCopied.delete(name) && !this.#off.includes('replace-keys')) this.#at(name).keys.delete(KEY);
     this.#cores.applyTransfer(this.#at(name), this.newest, states, [KEY]);
+    this.#trace?.(`${name} completes its state transfer and holds ${describeCell(this.cellAt(name))}`);
     this.#syncedEpochs.set(name, this.newest.epoch);
     this.adopt(name);
+    this.#checkCopies();
   }
 
   transfer(name: string, candidates: string): void {
@@ -267,16 +295,28 @@ export class Stage {
     this.merge(name);
   }
 
-  /** Runs the final checks, and returns the violation or null. */
-  check(): string | null {
-    try {
-      this.#invariants.finish();
-      this.#history.finish();
-      return null;
-    } catch (error) {
-      if (error instanceof Violation) return error.message;
-      throw error;
-    }
+  /** Runs the final checks. Throws a `Violation`. */
+  finish(): void {
+    this.#invariants.finish();
+    this.#history.finish();
+  }
+
+  #statesOf(candidates: string): (SourceState & Progress)[] {
+    return [...candidates].map((id) => {
+      const { lowWater, keys } = this.#at(id);
+      const entries = Array.from(keys, ([key, entry]) => [key, { ...entry }] as const);
+      return { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0, lowWater, entries };
+    });
+  }
+
+  #checkCopies(): void {
+    const complete = this.newest.members.filter(({ id }) =>
+      isComplete(this.newest, { id, syncedEpoch: this.#syncedEpochs.get(id) ?? 0 }),
+    );
+    this.#invariants.checkCopies(
+      this.newest,
+      complete.map(({ id }) => this.#at(id)),
+    );
   }
 
   #at(name: string): Acceptor {
@@ -295,6 +335,7 @@ export class Stage {
   }
 
   #start(name: string, operation: Operation, kind: HistoryOperation['kind'] | null, id: number): Operation {
+    this.#trace?.(`${name} starts ${kind ?? operation.kind} ${id}`);
     this.#open.set(operation, kind === null ? null : this.#history.call(KEY, id, kind));
     this.#propose(name, (proposer, out) => this.#cores.startOperation(proposer, operation, this.#nowMs, out));
     return operation;
@@ -308,12 +349,16 @@ export class Stage {
     const before = this.#invariants.before(acceptor, KEY);
     const effects: AcceptorEffect[] = [];
     this.#cores.stepAcceptor(acceptor, sent.message, effects);
+    this.#trace?.(
+      `${to} receives ${kind} ${describeBallot(sent.message.ballot)} and holds ${describeCell(this.cellAt(to))}`,
+    );
     this.#invariants.after(acceptor, KEY, before);
     const entry = acceptor.keys.get(KEY);
     if (entry !== undefined) this.#invariants.onAccepted(KEY, entry, acceptor.me);
-    if (!isAnswered) return;
     for (const effect of effects) {
       if (effect.kind !== 'reply') continue;
+      this.#invariants.onReply(acceptor, sent.message, effect.message);
+      if (!isAnswered) continue;
       this.#propose(name, (proposer, out) => this.#cores.stepReply(proposer, effect.message, this.#nowMs, out));
     }
   }
@@ -323,8 +368,10 @@ export class Stage {
     const out: ProposerEffect[] = [];
     step(actor.proposer, out);
     for (const effect of out) {
-      if (effect.kind === 'send') this.#send(actor, effect.message, effect.to);
-      else if (effect.kind === 'hint') {
+      if (effect.kind === 'send') {
+        this.#checkRequest(actor.proposer, effect.message);
+        this.#send(actor, effect.message, effect.to);
+      } else if (effect.kind === 'hint') {
         if (effect.message.kind === 'purge') this.#invariants.onForget(KEY, effect.message.ballot);
         this.#send(actor, effect.message, -1);
       } else if (effect.kind === 'backOff') effect.operation.wakeAtMs = this.#nowMs;
@@ -332,10 +379,18 @@ export class Stage {
     }
   }
 
+  #checkRequest(proposer: Proposer, message: RegisterRequest): void {
+    if (message.kind !== 'prepare' && message.kind !== 'accept') return;
+    const operation = proposer.running.get(message.ballot.round) as Operation;
+    this.#invariants.onBallot(KEY, message.ballot, operation);
+    const cell = message.kind === 'prepare' ? message.fast : message.cell;
+    if (cell === null) return;
+    this.#invariants.onOffer(KEY, message.ballot, message.kind === 'prepare', cell);
+    if (operation.kind === 'erase' && !cell.live && operation.offer !== null && operation.life !== null)
+      this.#invariants.onEraseProposed(KEY, operation.life, message.epoch);
+  }
+
   #send(actor: ScriptedProposer, message: RegisterRequest, places: number): void {
-    if (message.kind === 'prepare' && message.fast !== null) {
-      this.#invariants.onOffer(KEY, message.ballot, true, message.fast);
-    } else if (message.kind === 'accept') this.#invariants.onOffer(KEY, message.ballot, false, message.cell);
     const { members: M } = actor.proposer.config as Config;
     M.forEach((m, place) => {
       if ((places & (1 << place)) !== 0) actor.sent.push({ to: m.name, message });
@@ -346,6 +401,7 @@ export class Stage {
     const called = this.#open.get(operation) ?? null;
     this.#open.delete(operation);
     if (called === null) return;
+    this.#trace?.(`${called.kind} ${called.id} ends as ${outcome.kind}`);
     if (outcome.kind === 'no_quorum') this.#history.withdraw(KEY, called);
     else if (outcome.kind === 'applied') this.#history.answer(called, undefined);
     else if (outcome.kind === 'ok') {

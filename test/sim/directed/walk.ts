@@ -1,26 +1,22 @@
 /**
  * Random scripts for one key. Each request reaches an arbitrary subset of the members, at any later time, so a short
- * walk reaches races around a state transfer that the timed simulation finds only once in thousands of runs.
+ * walk reaches races around a state transfer that a timed simulation finds only once in thousands of runs.
  */
 import type { Step } from '../../../kv/membership/config.ts';
 import { quorumSize } from '../../../kv/paxos/quorum.ts';
 import { streamOf, type Random } from '../../../kv/tools/testing/random.ts';
-import type { ShellRule } from '../controls/control.ts';
 import type { Cores } from '../cores.ts';
-import { Violation } from '../invariants.ts';
-import { memberOf, Stage } from './stage.ts';
+import { play } from './script.ts';
+import { memberOf, type Stage, type StageOptions } from './stage.ts';
 
 const LETTERS = 'ABCDEFGHIJ';
-const MOVES = 60;
+export const MOVES = 60;
 
 /** Runs the random script of this seed, and returns the violation or null. */
-export function walk(seed: number, cores: Cores, off: readonly ShellRule[] = []): string | null {
-  try {
-    return new Walk(streamOf(seed, 'walk'), cores, off).run();
-  } catch (error) {
-    if (error instanceof Violation) return error.message;
-    throw error;
-  }
+export function walk(seed: number, cores: Cores, options: StageOptions = {}, moves: number = MOVES): string | null {
+  const random = streamOf(seed, 'walk');
+  const members = LETTERS.slice(0, random.pick([3, 3, 5]));
+  return play({ members, steps: (stage) => new Walk(random, stage, members).run(moves) }, cores, options);
 }
 
 class Walk {
@@ -30,13 +26,13 @@ class Walk {
   #nodes: string;
   readonly #proposers: string[] = [];
 
-  constructor(random: Random, cores: Cores, off: readonly ShellRule[]) {
+  constructor(random: Random, stage: Stage, members: string) {
     this.#random = random;
-    this.#nodes = LETTERS.slice(0, random.pick([3, 3, 5]));
-    this.#stage = new Stage(cores, this.#nodes, off);
+    this.#nodes = members;
+    this.#stage = stage;
   }
 
-  run(): string | null {
+  run(moves: number): void {
     const random = this.#random;
     const usual = [() => this.#start(), () => this.#deliver()];
     const changes = [
@@ -50,8 +46,7 @@ class Walk {
     // Every walk has its own mix, so that some leave transfers unfinished for long and others lose nothing.
     const mix = changes.flatMap((move) => new Array<() => void>(random.below(3)).fill(move));
     this.#start();
-    for (let i = 0; i < MOVES; i++) random.pick(mix.length > 0 && random.chance(0.4) ? mix : usual)();
-    return this.#stage.check();
+    for (let i = 0; i < moves; i++) random.pick(mix.length > 0 && random.chance(0.4) ? mix : usual)();
   }
 
   #start(): void {

@@ -1,6 +1,6 @@
 /**
  * The negative controls of the exhaustive checker, each with the scenario that catches it. Most of them are shared with
- * the simulation (../controls). A rule outside the cores is disabled by a flag of the model.
+ * the scripts (../controls). A rule outside the cores is disabled by a flag of the model.
  */
 import { findControl } from '../controls/index.ts';
 import { patch } from '../controls/control.ts';

@@ -138,6 +138,10 @@ export class Properties {
         lives.set(slot, cell.created);
         const broken = describeFalseAnswer(slot, this.#answer(state, slot), cell.created);
         if (broken !== null) return broken;
+        const result = this.#answer(state, slot)?.result ?? [];
+        const before = (list: readonly number[]): string => list.slice(0, list.indexOf(slot)).join();
+        if (result.includes(slot) && before(result) !== before(value))
+          return `operation ${slot} reported [${result.join()}], but ${cellText(cell)} was chosen`;
       }
     }
     return findStaleVersion(chosen, this.#variant.configs);

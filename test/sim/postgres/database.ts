@@ -1,87 +1,100 @@
 /**
- * A Postgres server and the connections to it, under virtual time. A machine loses the server when it is partitioned
- * from most other machines. Connections also fail by themselves, before or after the commit.
+ * A simulated Postgres server with its connections and faults. Transactions and packets stall, connections fail before
+ * or after the commit, and the server restarts or crashes.
  */
 import type { Connect, Connection, Exchange, Reply } from '../../../kv/backends/postgres/exchange.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
-import type { World } from '../cluster/world.ts';
-import { Tables } from './tables.ts';
+import { Server, type Surroundings } from './server.ts';
 
 export interface PostgresParameters {
   /** The share of exchanges that fail or stall. */
   readonly faults: number;
   /** There are no notifications behind a pooler. */
   readonly isPooled: boolean;
+  /** The longest usual time of a step of a transaction, such as locking one row or the commit. */
+  readonly stepMs?: number;
+}
+
+export interface Network {
+  isPartitioned(place: number, direction: 'request' | 'reply'): boolean;
 }
 
 /** How often a packet is sent again while its direction is blocked. */
 const RETRANSMIT_MS = 100;
+const STEP_MS = 0.2;
 
 export class SimulatedPostgres {
-  readonly tables: Tables = new Tables();
-  /** False until the nodes have started. */
+  readonly server: Server;
+  /** False until the nodes have started, and after the faults have healed. */
   isFaulty = false;
-  readonly #world: World;
+  /** Each of these delays one write, just before it locks its register. */
+  readonly plannedStallsMs: number[] = [];
+  readonly #world: Surroundings & Network;
   readonly #parameters: PostgresParameters;
-  readonly #listeners = new Set<(prefix: string) => void>();
+  readonly #latencyMs: readonly [least: number, most: number];
+  readonly #listeners = new Set<(follower: string) => void>();
 
-  constructor(world: World, parameters: PostgresParameters) {
+  constructor(world: Surroundings & Network, parameters: PostgresParameters, latencyMs: readonly [number, number]) {
     this.#world = world;
     this.#parameters = parameters;
+    this.#latencyMs = latencyMs;
+    this.server = new Server(world, {
+      stepMs: (isBeforeLock) =>
+        (isBeforeLock ? this.plannedStallsMs.pop() : undefined) ??
+        world.random.between(0, parameters.stepMs ?? STEP_MS) + this.#stallMs(0.05),
+      onHinted: (follower) => {
+        for (const listener of this.#listeners) listener(follower);
+      },
+    });
   }
 
   connectFrom(life: Incarnation): Connect {
-    return (onNotify): Connection => {
-      const listener = (prefix: string): void =>
-        this.#travel(life, 'reply', () => life.do('', () => this.#listeners.has(listener) && onNotify(prefix)));
+    return (listening): Connection => {
+      const notify = (): void => life.do('', () => this.#listeners.has(listener) && listening?.onHinted());
+      const listener = (follower: string): void => {
+        if (follower === listening?.follower) this.#travel(life, 'reply', notify);
+      };
       if (!this.#parameters.isPooled) this.#listeners.add(listener);
       return {
-        exchange: (exchange) => this.#exchange(life, exchange, listener),
+        exchange: (exchange) => this.#exchange(life, exchange),
         close: () => void this.#listeners.delete(listener),
       };
     };
   }
 
   /** A request is still executed after its sender has timed out or crashed. */
-  #exchange(life: Incarnation, exchange: Exchange, own: (prefix: string) => void): Promise<Reply> {
-    const world = this.#world;
+  #exchange(life: Incarnation, exchange: Exchange): Promise<Reply> {
     return new Promise((resolve, reject) => {
-      const execute = (): void => {
-        if (this.#shouldInject(0.2)) return;
-        this.tables.commit(exchange, Math.floor((world.clockwork.epochMs + world.nowMs) * 1000));
-        const notifies = exchange.batch?.notifies ?? null;
-        if (notifies !== null) for (const listener of this.#listeners) if (listener !== own) listener(notifies);
-        // Other transactions may commit before the query takes its snapshot.
-        world.clockwork.after(world.random.between(0, 1), () => {
-          const reply = this.tables.select(exchange);
-          this.#travel(life, 'reply', () => life.do('reply', () => resolve(reply)));
-        });
+      const answer = (result: Reply | Error): void => {
+        if (result instanceof Error) life.do(result.message, () => reject(result));
+        else life.do('reply', () => resolve(result));
       };
-      this.#travel(life, 'request', execute);
+      this.#travel(life, 'request', () => {
+        if (this.#shouldInject(0.02)) this.server.restart(this.#world.random.chance(0.5));
+        if (this.#shouldInject(0.2)) return;
+        this.server.execute(exchange, (result) => this.#travel(life, 'reply', () => answer(result)));
+      });
       // A reset may reach the client at any point: before the commit, after it, or long before a stalled request runs.
       if (this.#shouldInject(1))
-        life.after(world.random.between(0, 2 * world.parameters.latencyMs[1]), 'reset', () =>
-          reject(new Error('reset')),
-        );
+        life.after(this.#world.random.between(0, 2 * this.#latencyMs[1]), '', () => answer(new Error('reset')));
     });
   }
 
-  #travel(life: Incarnation, what: 'request' | 'reply', arrive: () => void): void {
-    const { network, sites, random, parameters, clockwork } = this.#world;
-    const { place } = life.machine;
-    const isBlocked = ({ place: other }: { place: number }): boolean =>
-      what === 'request' ? network.isBlocked(place, other) : network.isBlocked(other, place);
+  #travel(life: Incarnation, direction: 'request' | 'reply', arrive: () => void): void {
+    const { random, clockwork } = this.#world;
     const attempt = (): void => {
-      if (2 * sites.filter(isBlocked).length >= sites.length) clockwork.after(RETRANSMIT_MS, attempt);
+      if (this.#world.isPartitioned(life.machine.place, direction)) clockwork.after(RETRANSMIT_MS, attempt);
       else arrive();
     };
-    const stallMs = this.#shouldInject(0.5) ? random.between(0, random.pick([50, 500, 4000])) : 0;
-    clockwork.after(stallMs + random.between(...parameters.latencyMs), attempt);
+    clockwork.after(this.#stallMs(0.5) + random.between(...this.#latencyMs), attempt);
+  }
+
+  #stallMs(weight: number): number {
+    const { random } = this.#world;
+    return this.#shouldInject(weight) ? random.between(0, random.pick([50, 500, 4000])) : 0;
   }
 
   #shouldInject(weight: number): boolean {
-    return (
-      this.isFaulty && !this.#world.backend.isHealed && this.#world.random.chance(weight * this.#parameters.faults)
-    );
+    return this.isFaulty && this.#world.random.chance(weight * this.#parameters.faults);
   }
 }

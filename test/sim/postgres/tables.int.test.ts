@@ -1,63 +1,175 @@
-/** Compares the simulated tables with a real Postgres server. */
+/** Compares the simulated tables with a real Postgres server, also while the batches of two sessions overlap. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import pg from 'pg';
-import { PgConnection, type PgModule } from '../../../kv/backends/postgres/connection.ts';
-import { RETENTION, type Exchange, type Reply, type Write } from '../../../kv/backends/postgres/exchange.ts';
+import { RETENTION, WRITER_RETENTION } from '../../../kv/backends/postgres/exchange.ts';
+import type { Exchange, Reply, Row, Write } from '../../../kv/backends/postgres/exchange.ts';
+import { prepareNamespace } from '../../../kv/backends/postgres/migration.ts';
+import { callsIn, parseReply, renderExchange, type ResultRow } from '../../../kv/backends/postgres/sql.ts';
+import { POSTGRES_SCHEMA } from '../../../kv/backends/postgres/tables.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../kit/postgres.ts';
-import { Tables } from './tables.ts';
+import { until } from '../../kit/wait.ts';
+import { RolledBack, Tables } from './tables.ts';
+import { Transaction, type Steps } from './transaction.ts';
 
-const KEYS = ['a', 'a\0', 'ab', 'a\xff', 'b', "b'%"];
-/** The counter starts so far ahead that neither clock matters. */
+/** As in a sort key, the first eight bytes are those of the space. */
+const SPACE = 'space\0\0\0';
+const IDS = ['a', 'a\0', 'ab', 'a\xff', 'b', "b'%"].map((name) => SPACE + name);
+const TOPICS = [...IDS.map((prefix) => ({ prefix, isKey: true })), { prefix: `${SPACE}a`, isKey: false }];
+/** The versions start so far ahead that neither clock matters. */
 const START = 2 ** 52;
+const END_OF_BATCH = 'COMMIT AND CHAIN;';
 
-/** Draws an exchange. Most of its parts are valid, and some are stale or out of order. */
-function drawExchange(random: Random, tables: Tables): Exchange {
-  const writer = random.pick(['w1', 'w2']);
-  const empty = { writer, reset: null, batch: null, reads: [], page: null, feed: null };
-  const { counter, generation, lastBatch } = tables.select(empty);
-  const drawWrite = (key: string): Write => {
-    const { value = null, version = 0 } = tables.registers.get(key) ?? {};
-    const current = { value, version: value === null ? counter : version };
-    const stale = { value: random.pick([null, 'old']), version: counter - random.pick([1, 5, 2 * RETENTION]) };
-    return { key, value: random.pick([null, `v${counter}\0\xff`]), expected: random.chance(0.6) ? current : stale };
-  };
-  const batch = {
-    number: lastBatch + random.pick([1, 1, 1, 1, 0, 2]),
-    writes: KEYS.filter(() => random.chance(0.3)).map(drawWrite),
-    counterMin: counter + random.pick([0, 0, 0, -3, 1]),
-    notifies: null,
-    purges: random.chance(0.3),
-  };
-  const reset = { generation: generation - random.below(2), counterMin: counter + random.pick([-1, 2 * RETENTION]) };
+/** Runs until the work ends or has to wait for a lock. */
+function advance<T>(steps: Steps<T>): T | 'waits' | 'rolled back' {
+  try {
+    for (;;) {
+      const next = steps.next();
+      if (next.done === true) return next.value;
+      if (next.value instanceof Transaction) return 'waits';
+    }
+  } catch (error) {
+    assert.ok(error instanceof RolledBack, error as Error);
+    return 'rolled back';
+  }
+}
+
+function comparable({ state, outcome, rows, hints, ...rest }: Reply): Reply {
+  const sorted = (all: readonly Row[]): Row[] => all.toSorted((a, b) => a.version - b.version);
+  const change = state.change && { ...state.change, sinceChangeMs: 0, sinceRecoveryMs: 0 };
   return {
-    writer,
-    reset: random.chance(0.05) ? reset : null,
-    batch: random.chance(0.8) ? batch : null,
-    reads: KEYS.filter(() => random.chance(0.3)),
-    page: { prefix: 'a', cursor: random.pick(['', 'a', 'ab']) },
-    feed: { prefixes: [random.pick(['', 'a', 'ab']), "b'"], afterVersion: counter - random.below(8) },
+    ...rest,
+    state: { ...state, clock: 0, change },
+    outcome: outcome && { ...outcome, conflicts: sorted(outcome.conflicts) },
+    rows: sorted(rows),
+    hints: hints && { ...hints, rows: sorted(hints.rows) },
   };
 }
 
-const inOrder = (reply: Reply): Reply => ({ ...reply, rows: reply.rows.toSorted((a, b) => a.version - b.version) });
+/** One session, both on the real server and in the model. */
+class Session {
+  readonly #client: pg.Client;
+  readonly #tx = new Transaction();
+
+  constructor(client: pg.Client) {
+    this.#client = client;
+  }
+
+  readonly query = async <R>(sql: string): Promise<R[]> => {
+    const results = [await this.#client.query(sql)].flat();
+    return (results.findLast(({ command }) => command === 'SELECT')?.rows ?? []) as R[];
+  };
+
+  /** Sends the batch of an exchange. `commit` must be called when the batch no longer waits for a lock. */
+  begin(tables: Tables, exchange: Exchange): { waits: boolean; sent: Promise<unknown>; commit(): Promise<boolean> } {
+    const sql = renderExchange(callsIn('public', 'test'), exchange);
+    const steps = tables.write(this.#tx, exchange);
+    const first = advance(steps);
+    const sent = this.query(sql.slice(0, sql.indexOf(END_OF_BATCH))).then(
+      () => undefined,
+      (error: pg.DatabaseError) => (error.code === '40001' ? 'rolled back' : error),
+    );
+    const commit = async (): Promise<boolean> => {
+      const result = await sent;
+      assert.equal(result, first === 'waits' ? advance(steps) : first, JSON.stringify(exchange));
+      if (result === undefined) advance(this.#tx.commit());
+      else this.#tx.rollBack();
+      await this.query('COMMIT');
+      return result === undefined;
+    };
+    return { waits: first === 'waits', sent, commit };
+  }
+
+  /** Compares the rest of an exchange whose batch has committed. */
+  async finish(tables: Tables, exchange: Exchange): Promise<Reply> {
+    const sql = renderExchange(callsIn('public', 'test'), exchange);
+    const [row] = await this.query<ResultRow>(`BEGIN;${sql.slice(sql.indexOf(END_OF_BATCH))}`);
+    const reply = comparable(advance(tables.read(this.#tx, exchange)) as Reply);
+    assert.deepEqual(comparable(parseReply(exchange, row as ResultRow)), reply, JSON.stringify(exchange));
+    return reply;
+  }
+}
+
+/** Draws an exchange. Most of its parts are valid, and some are stale or out of order. */
+function drawExchange(random: Random, tables: Tables): Exchange {
+  const some = <T>(all: readonly T[], share: number): T[] => all.filter(() => random.chance(share));
+  const writers = ['w1', 'w2', 'w3'].map((id) => ({ id, batch: 0 }));
+  const follower = random.pick(['f1', 'f2']);
+  const empty = { follower, writers, reset: null, batch: null, follows: null, reads: [], pages: [], hintsAfter: null };
+  const { generation, change, batches } = (advance(tables.exchange(new Transaction(), empty)) as Reply).state;
+  const drawWrite = (id: string): Write => {
+    const version = tables.values.committed.get(id)?.version ?? START;
+    const expected = random.pick([version, version, version, version - 1, 0, -1, -2, -3]);
+    return { id, key: `key ${id}`, bytes: random.pick([null, '\0', '\x01\0\xff', '\x02']), expected };
+  };
+  const place = random.below(writers.length);
+  const batch = {
+    writer: { id: `w${place + 1}`, batch: Math.max(1, (batches[place] ?? 0) + random.pick([1, 1, 1, 1, 1, 0, 2])) },
+    writes: some(IDS, 0.35).map(drawWrite),
+    isResolution: random.chance(0.1),
+    epoch: random.chance(0.9) ? (change?.epoch ?? 0) : 1,
+    notifies: random.chance(0.8),
+    skipped: 0,
+    purgeAfter: random.chance(0.3) ? 0 : null,
+  };
+  const reset = { generation: generation - random.below(2), versionMin: (change?.epoch ?? 0) + random.pick([-1, 1e6]) };
+  const follows = { isNew: random.chance(0.5), added: some(TOPICS, 0.2), removed: some(TOPICS, 0.2) };
+  const range = { from: random.pick(['', ...IDS]), to: random.pick([...IDS, '\xff']) };
+  return {
+    ...empty,
+    reset: random.chance(0.04) ? reset : null,
+    batch,
+    follows: random.chance(0.3) ? follows : null,
+    reads: some(IDS, 0.3),
+    pages: some([1, 5], 0.3).map((limit) => ({ range, limit, valueBytes: random.pick([0, 1, Infinity]) })),
+    hintsAfter: random.chance(0.5) ? 0 : null,
+  };
+}
+
+async function openSession(t: TestContext, url: string): Promise<Session> {
+  const client = new pg.Client(url).on('error', () => undefined);
+  await client.connect();
+  t.after(() => client.end());
+  const session = new Session(client);
+  await session.query('SET search_path = public');
+  return session;
+}
 
 test('the simulated tables answer random exchanges as Postgres does', { skip: skipWithoutPostgres() }, async (t) => {
   const server = await PostgresServer.start(t);
-  const connection = new PgConnection(pg as unknown as PgModule, server.url, 'test', () => undefined);
-  t.after(() => connection.close());
-  const [random, tables] = [new Random(1), new Tables()];
-  await connection.exchange({ ...drawExchange(random, tables), batch: null, reset: null }, 60_000);
-  await server.query(`INSERT INTO quorate_namespaces VALUES ('test', ${START}, ${START})`);
-  tables.counter = tables.generation = START;
-  for (let i = 0; i < 600; i++) {
-    const exchange = drawExchange(random, tables);
-    tables.commit(exchange, 0);
-    assert.deepEqual(
-      inOrder(await connection.exchange(exchange, 60_000)),
-      inOrder(tables.select(exchange)),
-      JSON.stringify(exchange),
-    );
+  const [a, b] = [await openSession(t, server.url), await openSession(t, server.url)];
+  await a.query(POSTGRES_SCHEMA);
+  await prepareNamespace(a.query, 'public', 'test');
+  await a.query(`UPDATE quorate_namespaces SET generation = ${START}, base = ${START - 1}`);
+  let clock = 10 * WRITER_RETENTION;
+  const tables = new Tables({ clock: () => clock, onWritten: () => undefined, onHinted: () => undefined }, START);
+  const random = new Random(1);
+  const seen = { waits: 0, rollbacks: 0, hints: 0, purges: 0 };
+  const age = async (by: number): Promise<void> => {
+    clock += by;
+    for (const table of ['batches', 'deletions', 'hints'])
+      await a.query(`UPDATE quorate_${table} SET written = written - ${by}`);
+    await a.query(`UPDATE quorate_follows SET seen = seen - ${by}`);
+  };
+  const hasWaiter = async (): Promise<boolean> => (await a.query('SELECT FROM pg_locks WHERE NOT granted')).length > 0;
+
+  for (let i = 1; i <= 300; i++) {
+    const exchanges = [drawExchange(random, tables), drawExchange(random, tables)] as const;
+    const first = a.begin(tables, exchanges[0]);
+    // A transaction that has failed has released its locks.
+    const hasFailed = (await first.sent) !== undefined && !(await first.commit());
+    const second = b.begin(tables, exchanges[1]);
+    await (second.waits ? until(hasWaiter, 'a session that waits for a lock') : second.sent);
+    const committed = [!hasFailed && (await first.commit()), await second.commit()];
+    for (const exchange of exchanges.filter((_, place) => committed[place])) {
+      const { hints, purged } = await a.finish(tables, exchange);
+      seen.hints += hints?.rows.length ?? 0;
+      seen.purges += purged?.after ? 1 : 0;
+    }
+    seen.waits += Number(second.waits);
+    seen.rollbacks += Number(committed.includes(false));
+    if (i % 15 === 0) await age(i % 90 === 0 ? 2 * WRITER_RETENTION : 2 * RETENTION);
   }
+  for (const [what, count] of Object.entries(seen)) assert.ok(count >= 10, `only ${count} ${what}`);
 });

@@ -3,9 +3,9 @@ import type { ClusterControl } from '../cluster/controls.ts';
 
 type Patch = readonly [module: string, from: string, to: string];
 
-function control(name: string, rule: string, scenario: string, [module, from, to]: Patch): ClusterControl {
-  const replacements = [{ module: `kv/backends/redis/${module}`, from, to }];
-  return { name: `redis-${name}`, rule, scenario: `redis/${scenario}`, seedsMax: 60, replacements };
+function control(name: string, rule: string, scenario: string, ...patches: Patch[]): ClusterControl {
+  const replacements = patches.map(([module, from, to]) => ({ module: `kv/backends/redis/${module}`, from, to }));
+  return { name: `redis-${name}`, rule, scenario: `redis/${scenario}`, replacements };
 }
 
 export const REDIS_CONTROLS: readonly ClusterControl[] = [
@@ -19,11 +19,14 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'transferQuorum(next) < transferQuorum(config)',
     'false',
   ]),
-  control('trusts-at-once', "a restarted Redis server's files count only if there is no quorum without it", 'losses', [
-    'plan',
-    'survey.hasQuorum ?',
-    "survey.hasQuorum && survey.withRole('restarted').length === 0 ?",
-  ]),
+  control(
+    'trusts-at-once',
+    "a restarted Redis server's files count only if there is no quorum without it",
+    'losses',
+    ['plan', 'survey.hasQuorum ?', "survey.hasQuorum && survey.withRole('restarted').length === 0 ?"],
+    // The detection of stale files would otherwise make up for the missing rule.
+    ['plan', '!stale.includes(name)', 'true'],
+  ),
   control('follows-foreign', 'an instance with one wrong URL does not join another Redis store', 'wrong-urls', [
     'plan',
     '.length > seeds.length / 2',
@@ -54,9 +57,26 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
     'return isProposed ?',
     'return true ?',
   ]),
-  control('lists-one', 'a listing scans a quorum of the Redis servers', 'restarts', [
-    'acceptor',
-    'scanned.length < quorumSize(size)',
-    'false',
+  control('lists-one', 'a page merges the indexes of a quorum of the Redis servers', 'restarts', [
+    'key-index',
+    'firstOf(requests, quorumSize(size))',
+    'firstOf(requests, 1)',
   ]),
+  control('lists-past-cut', 'a page ends where the shortest reply of a Redis server was cut', 'restarts', [
+    'key-index',
+    'member <= end',
+    'true',
+  ]),
+  control('lists-partial-index', 'a Redis server answers for a page only from a whole index', 'indexes', [
+    'scripts',
+    "if not isVoter or indexState() ~= '${INDEX_BUILT}' then",
+    'if not isVoter then',
+  ]),
+  control(
+    'transfer-unindexed',
+    'a state transfer adds its keys to the index of the Redis server',
+    'losses',
+    ['scripts', 'reindex(field, ARGV[i + 2], source)', ''],
+    ['scripts', 'reindex(field, ARGV[i + 2], entry)', ''],
+  ),
 ];

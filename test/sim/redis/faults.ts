@@ -7,7 +7,7 @@ import { quorumSize } from '../../../kv/paxos/quorum.ts';
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Invariants } from './invariants.ts';
 import type { Files } from './server.ts';
-import type { Instance, RedisWorld, ScriptListener } from './world.ts';
+import { INDEX, type Instance, type RedisWorld, type ScriptListener } from './world.ts';
 
 export type FaultKind =
   /** One server or all of them restart with their files. */
@@ -16,6 +16,8 @@ export type FaultKind =
   | ('pause' | 'partition' | 'refuse')
   /** A server is emptied while it runs, or restarts with no files, older files or those of another server. */
   | ('flush' | 'flushAll' | 'lose' | 'backup' | 'clone')
+  /** The index of a server is deleted, so that it has to be built as after an upgrade. */
+  | 'unindex'
   /** An operator adds or removes a server, or starts an instance with one URL of another store. */
   | ('add' | 'remove' | 'wrongUrl')
   /** The connections of an instance break or are slow, or the instance crashes or is paused. */
@@ -36,17 +38,19 @@ const LOSSES: readonly FaultKind[] = ['flush', 'flushAll', 'lose', 'backup', 'cl
 const RESIZES: readonly FaultKind[] = ['add', 'remove'];
 const WAIT_MS = 2500;
 const SCRIPTS = ['status', 'vote', 'adopt', 'adopt', 'trust', 'scan', 'fetch', 'merge', 'complete', 'clear'] as const;
+const INDEX_SCRIPTS = ['status', 'vote', 'scan', 'index', 'index', 'range'] as const;
 
 /** Faults come in bursts. The first one causes a change of membership, and the others interfere with it. */
 export function drawFaults(random: Random, kinds: readonly FaultKind[], busyMs: number): Fault[] {
-  const causes = kinds.filter((kind) => [...RESTARTS, ...LOSSES, ...RESIZES].includes(kind));
+  const causes = kinds.filter((kind) => [...RESTARTS, ...LOSSES, ...RESIZES, 'unindex'].includes(kind));
+  const scripts: readonly ScriptName[] = kinds.includes('unindex') ? INDEX_SCRIPTS : SCRIPTS;
   return Array.from({ length: 1 + random.below(4) }).flatMap(() => {
     const atMs = random.chance(0.15) ? 0 : random.between(0, busyMs - WAIT_MS);
     const longestMs = random.pick([20, 200, 2000, 12_000]);
     return Array.from({ length: 1 + random.below(8) }, (_, i) => ({
       kind: random.pick(i === 0 ? causes : kinds),
       atMs,
-      after: i === 0 ? null : { script: random.pick(SCRIPTS), count: 1 + random.below(random.pick([3, 3, 15])) },
+      after: i === 0 ? null : { script: random.pick(scripts), count: 1 + random.below(random.pick([3, 3, 15])) },
       forMs: random.between(0, random.pick([20, longestMs])),
       roll: random.unit(),
     }));
@@ -61,7 +65,7 @@ export class Faults {
   readonly #invariants: Invariants;
   readonly #isReckless: boolean;
   readonly #backups: Map<string, Files[]> = new Map();
-  /** The servers with stale files. No other server may restart until they vote again (docs/operations/redis.md). */
+  /** The servers with stale files. No other server restarts meanwhile, because a backup may be too recent to tell. */
   readonly #stale: Set<string> = new Set();
   /** Until this time a request to add or remove a server may be in progress. */
   #resizingUntilMs = 0;
@@ -116,6 +120,8 @@ export class Faults {
         return clockwork.after(forMs, () => (world.serverAt(address).isRefusing = false));
       case 'flush':
         return this.#restore(address, new Map());
+      case 'unindex':
+        return world.serverAt(address).deleteHash(INDEX);
       case 'flushAll':
         return addresses.forEach((one) =>
           clockwork.after(random.between(0, forMs * roll), () => this.isHealed || this.#restore(one, new Map())),
@@ -146,7 +152,7 @@ export class Faults {
     }
   }
 
-  /** Whether the fault is within the rules for operators in docs/operations/redis.md. */
+  /** Whether the store can survive the fault without a loss of data. */
   #isAllowed(kind: FaultKind, address: string): boolean {
     const invariants = this.#invariants;
     const { addresses } = invariants;

@@ -4,9 +4,7 @@ import { decodeEntry } from '../../../kv/backends/redis/encoding.ts';
 import type { Config, Member } from '../../../kv/paxos/messages.ts';
 import { transferQuorum } from '../../../kv/paxos/transfer.ts';
 import type { SimulatedRedis } from './server.ts';
-import { NAMESPACE, type RedisWorld } from './world.ts';
-
-const HASH = `quorate:${NAMESPACE}`;
+import { HASH, keyOf, type RedisWorld } from './world.ts';
 
 export class Invariants {
   readonly counts = { configurations: 0, bootstraps: 0, resyncs: 0 };
@@ -57,8 +55,15 @@ export class Invariants {
   makeForeign(address: string): void {
     const server = this.#world.serverAt(address);
     const members = [{ name: address, id: 'other@1' }];
-    const config = JSON.stringify({ cluster: 'other', epoch: 99, size: 1, members, syncEpoch: 1, prev: null });
-    const fields = { id: 'other@1', run: server.run, epoch: '00000099', synced: '00000001', config };
+    const configuration = JSON.stringify({ cluster: 'other', epoch: 99, size: 1, members, syncEpoch: 1, prev: null });
+    const fields = {
+      format: '2',
+      member: 'other@1',
+      run: server.run,
+      epoch: '00000099',
+      synced: '00000001',
+      configuration,
+    };
     const voting = { toVote: '00000001', toBeComplete: '00000001', clock: '0'.repeat(16), floor: '0'.repeat(40) };
     server.restore(new Map([[HASH, new Map(Object.entries({ ...fields, ...voting }))]]));
     this.#foreign.add(server);
@@ -67,7 +72,7 @@ export class Invariants {
   describe(): string {
     const lines = this.addresses.map((address) => {
       const { isUp, run } = this.#world.serverAt(address);
-      const fields = ['id', 'run', 'epoch', 'synced', 'claim'].map((field) => this.hashAt(address).get(field));
+      const fields = ['member', 'run', 'epoch', 'synced', 'claim'].map((field) => this.hashAt(address).get(field));
       return `${address} (${isUp ? run : 'down'}): ${fields.join(' ')}`;
     });
     return [...lines, ...this.#world.instances.map(({ name, backend }) => `${name}: ${backend?.outage}`)].join('\n');
@@ -76,11 +81,11 @@ export class Invariants {
   #isComplete({ name, id }: Member): boolean {
     const hash = this.hashAt(name);
     const isSynced = Number(hash.get('synced')) >= (this.config?.syncEpoch ?? Infinity);
-    return hash.get('id') === id && hash.get('run') === this.#world.serverAt(name).run && isSynced;
+    return hash.get('member') === id && hash.get('run') === this.#world.serverAt(name).run && isSynced;
   }
 
   #recordConfig(server: SimulatedRedis): void {
-    const text = hashOf(server).get('config');
+    const text = hashOf(server).get('configuration');
     if (text === undefined || this.#seen.has(text)) return;
     const config = JSON.parse(text) as Config;
     // A first configuration counts when a server votes in it.
@@ -109,7 +114,7 @@ export class Invariants {
     const hashes = config.members.filter((member) => this.#isComplete(member)).map(({ name }) => this.hashAt(name));
     for (const [key, version] of this.acknowledged) {
       const lacking = hashes.filter((hash) => {
-        const [entry, floor = ''] = [hash.get(`k${key}`), hash.get('floor')];
+        const [entry, floor = ''] = [hash.get(`k${keyOf(key)}`), hash.get('floor')];
         const { acceptedAt, lowWaterBefore } = decodeEntry(entry ?? '', floor);
         // Only keys that are deleted can have been purged.
         const purged = key.startsWith('once') ? 0 : lowWaterBefore.round;

@@ -26,6 +26,9 @@ export const REDIS_SCENARIOS: readonly Scenario[] = [
     kinds: ['add', 'add', 'add', 'remove', 'remove', 'remove', 'remove', 'restart', 'flush', 'partition', ...TRANSIENT],
     sizes: [3, 4, 5, 5],
   }),
+  createScenario('indexes', 'the indexes of Redis servers are built again while servers and instances fail', {
+    kinds: ['unindex', 'unindex', 'unindex', 'unindex', 'restart', 'flush', ...TRANSIENT],
+  }),
   createScenario('wrong-urls', 'instances start with the URL of a Redis server that holds another store', {
     kinds: ['wrongUrl', 'wrongUrl', 'wrongUrl', 'flush', 'restart', 'restart', 'blackout', ...TRANSIENT],
   }),

@@ -8,7 +8,7 @@ import { runScript, type Value } from './lua.ts';
 
 type Hash = Map<string, string>;
 
-/** The hashes in a server's append-only file. */
+/** The hashes in a server's append-only file. A sorted set is a hash from its members to their scores. */
 export type Files = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 const SETTINGS: Readonly<Record<string, string>> = {
@@ -17,7 +17,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'no-appendfsync-on-rewrite': 'no',
   'maxmemory-policy': 'noeviction',
 };
-const WRITES = ['SET', 'DEL', 'HSET', 'HDEL'];
+const WRITES = ['SET', 'DEL', 'HSET', 'HDEL', 'ZADD', 'ZREM'];
 /** A scan takes this many calls, whatever count it asks for. */
 const PAGES = 3;
 
@@ -57,6 +57,10 @@ export class SimulatedRedis {
     this.#texts.clear();
   }
 
+  deleteHash(key: string): void {
+    this.#hashes.delete(key);
+  }
+
   /** Runs a command. An error reply is thrown. */
   execute([command = '', key = '', ...args]: readonly string[]): Value {
     if (this.isRefusing && WRITES.includes(command)) throw new Error('MISCONF Errors writing to the AOF file');
@@ -69,7 +73,7 @@ export class SimulatedRedis {
       case 'EVALSHA':
         return this.#evaluate(key, args);
       case 'INFO':
-        return `run_id:${this.run}\r\ncluster_enabled:0\r\nrole:master\r\n`;
+        return `run_id:${this.run}\r\nuptime_in_seconds:0\r\nserver_time_usec:${Math.floor(this.#clock() * 1000)}\r\ncluster_enabled:0\r\nrole:master\r\n`;
       case 'CONFIG':
         return [args[0] ?? '', SETTINGS[args[0] ?? ''] ?? ''];
       case 'PUBLISH':
@@ -78,7 +82,7 @@ export class SimulatedRedis {
       case 'SET':
         return this.#set(key, args);
       case 'DEL':
-        return Number(this.#hashes.delete(key) || this.#texts.delete(key));
+        return [key, ...args].filter((one) => this.#hashes.delete(one) || this.#texts.delete(one)).length;
       default:
         return this.#onHash(command, key, args);
     }
@@ -107,7 +111,12 @@ export class SimulatedRedis {
         for (let i = 0; i < args.length; i += 2) hash.set(args[i] as string, args[i + 1] as string);
         this.#hashes.set(key, hash);
         return 0;
+      case 'ZADD':
+        return this.#onHash('HSET', key, args.toReversed());
+      case 'ZRANGEBYLEX':
+        return rangeOf([...hash.keys()], args);
       case 'HDEL':
+      case 'ZREM':
         return args.filter((field) => hash.delete(field)).length;
       case 'HSCAN':
         return this.#scan(hash, Number(args[0]));
@@ -121,4 +130,14 @@ export class SimulatedRedis {
     const isIn = (field: string): boolean => streamOf(0, this.run + field).below(PAGES) === page;
     return [String((page + 1) % PAGES), [...hash].filter(([field]) => isIn(field)).flat()];
   }
+}
+
+/** A bound begins with `[` if it is inclusive, and with `(` otherwise. The upper one is exclusive or `+`. */
+function rangeOf(members: readonly string[], [min = '', max = '', , , count]: readonly string[]): string[] {
+  const isIn = (member: string): boolean =>
+    (member > min.slice(1) || `[${member}` === min) && (max === '+' || member < max.slice(1));
+  return members
+    .filter(isIn)
+    .toSorted()
+    .slice(0, Number(count ?? Infinity));
 }

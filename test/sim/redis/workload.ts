@@ -1,15 +1,18 @@
 /** Reads, changes, deletions and listings on the instances. Their results must be those of linearizable registers. */
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
-import type { Versioned } from '../../../kv/backends/registers.ts';
+import { nameInKey, type Page, type RegisterChange, type RegisterState } from '../../../kv/backends/registers.ts';
+import { ALL_KEYS, type KeyRange } from '../../../kv/order.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import { History } from '../history.ts';
 import type { Value } from '../linearizable.ts';
 import type { Invariants } from './invariants.ts';
-import type { Instance, RedisWorld } from './world.ts';
+import { keyOf, type Instance, type RedisWorld } from './world.ts';
 
 const SHARED_KEYS = ['a', 'b', 'c', 'd'];
 const KINDS = ['put', 'change', 'change', 'extend', 'read', 'read', 'erase', 'create', 'create', 'list'] as const;
+/** With the largest limit, the servers end their replies because of the size, each at another key. */
+const PAGE_LIMITS = [2, 5, 100];
 
 export interface Call {
   readonly id: number;
@@ -56,7 +59,7 @@ export class Workload {
     const inFlight = { life };
     this.#inFlight.add(inFlight);
     this.#world.note(call.place, `${call.kind} ${call.id}`, call.key);
-    await (call.kind === 'list' ? this.#list(backend) : this.#operate(backend, call));
+    await (call.kind === 'list' ? this.#list(backend, call) : this.#operate(backend, call));
     this.#inFlight.delete(inFlight);
   }
 
@@ -64,7 +67,7 @@ export class Workload {
     for (const { place } of this.#world.instances) {
       const call = { atMs: 0, place, timeoutMs: 10_000 };
       for (const key of SHARED_KEYS) void this.call({ ...call, id: (this.#ids += 1), kind: 'read', key });
-      void this.call({ ...call, id: 0, kind: 'list', key: '' });
+      void this.call({ ...call, id: (this.#ids += 1), kind: 'list', key: '' });
     }
   }
 
@@ -81,22 +84,22 @@ export class Workload {
     const operation = this.#history.call(key, id, kind === 'create' || kind === 'list' ? 'put' : kind, target);
     const { acknowledged, counts } = this.#invariants;
     const [before, bootstraps] = [acknowledged.get(key) ?? 0, counts.bootstraps];
-    const change = (current: Versioned | null): unknown => this.#apply(kind, id, target, valueOf(current));
+    const change: RegisterChange = (current) => this.#apply(kind, id, target, valueOf(current));
     try {
       const { current, isWritten } =
         kind === 'read'
-          ? { current: await backend.read(key, { timeoutMs }), isWritten: false }
-          : await backend.change(key, change, { timeoutMs });
+          ? { current: await backend.read(keyOf(key), { timeoutMs }), isWritten: false }
+          : await backend.change(keyOf(key), change, { timeoutMs });
       const value = valueOf(current);
       this.#world.note(place, `result ${id}`, JSON.stringify(current));
       this.counts.answered += 1;
       const hasErased = kind === 'erase' && isWritten;
       if (kind === 'erase' && !hasErased) Object.assign(operation, { kind: 'read' });
       this.#history.answer(operation, hasErased ? undefined : value);
-      if (current === null || counts.bootstraps !== bootstraps || bootstraps > 1) return;
+      if (value === null || counts.bootstraps !== bootstraps || bootstraps > 1) return;
       if (isWritten && current.version <= before)
         this.#world.fail(`the version of ${key} went from ${before} to ${current.version}`);
-      this.#creators.set(key, value?.[0] ?? -1);
+      this.#creators.set(key, value[0] ?? -1);
       acknowledged.set(key, Math.max(current.version, acknowledged.get(key) ?? 0));
     } catch (error) {
       this.#world.note(place, `error ${id}`, String(error));
@@ -104,23 +107,44 @@ export class Workload {
     }
   }
 
-  #apply(kind: Call['kind'], id: number, target: number, value: Value): unknown {
-    const { KEEP } = this.#world.system;
-    if (kind === 'erase') return value?.[0] === target ? null : KEEP;
-    if (kind === 'put' || kind === 'create') return value === null ? [id] : KEEP;
-    return kind === 'extend' && value === null ? KEEP : [...(value ?? []), id];
+  #apply(kind: Call['kind'], id: number, target: number, value: Value): ReturnType<RegisterChange> {
+    const { system } = this.#world;
+    if (kind === 'erase') return value?.[0] === target ? null : system.KEEP;
+    if (kind === 'put' || kind === 'create') return value === null ? JSON.stringify([id]) : system.KEEP;
+    return kind === 'extend' && value === null ? system.KEEP : JSON.stringify([...(value ?? []), id]);
   }
 
-  async #list(backend: RedisBackend): Promise<void> {
+  /** A listing counts as a read of every shared key, also of those that it lacks. */
+  async #list(backend: RedisBackend, { id, place }: Call): Promise<void> {
     const { acknowledged } = this.#invariants;
-    const missing = new Set([...acknowledged.keys()].filter((key) => key.startsWith('once')));
+    const created = [...acknowledged.keys()].filter((key) => key.startsWith('once'));
+    const reads = SHARED_KEYS.map((key) => [key, this.#history.call(key, id, 'read', -1)] as const);
+    let listed;
     try {
-      for await (const { key } of backend.list('once')) missing.delete(key);
+      listed = await this.#readPages(backend, PAGE_LIMITS[id % PAGE_LIMITS.length] as number);
     } catch (error) {
+      for (const [key, read] of reads) this.#history.withdraw(key, read);
       return void this.#isNotApplied(error);
     }
+    this.#world.note(place, `result ${id}`, JSON.stringify([...listed]));
     this.counts.listed += 1;
-    for (const key of missing) if (acknowledged.has(key)) this.#world.fail(`a listing lacks ${key}`);
+    for (const [key, read] of reads) this.#history.answer(read, listed.get(key) ?? null);
+    for (const key of created)
+      if (acknowledged.has(key) && !listed.has(key)) this.#world.fail(`a listing lacks ${key}`);
+  }
+
+  async #readPages(backend: RedisBackend, limit: number): Promise<Map<string, Value>> {
+    const listed = new Map<string, Value>();
+    for (let rest: KeyRange | null = ALL_KEYS, last = ''; rest !== null;) {
+      const page: Page = await backend.page(rest, limit);
+      for (const register of page.registers) {
+        const key = nameInKey(register.key) as string;
+        if (key <= last) this.#world.fail(`a listing has ${key} after ${last}`);
+        listed.set((last = key), valueOf(register));
+      }
+      rest = page.rest;
+    }
+    return listed;
   }
 
   #isNotApplied(error: unknown): boolean {
@@ -131,6 +155,6 @@ export class Workload {
   }
 }
 
-function valueOf(register: Versioned | null): Value {
-  return (register?.value as Value | undefined) ?? null;
+function valueOf({ bytes }: RegisterState): Value {
+  return bytes === null ? null : (JSON.parse(bytes) as Value);
 }

@@ -1,7 +1,8 @@
 /** Simulated Redis servers, and instances that run the real backend against them under virtual time. */
-import type { BackendHost } from '../../../kv/backends/backend.ts';
 import type { RedisBackend } from '../../../kv/backends/redis/backend.ts';
+import type { RedisHost } from '../../../kv/backends/redis/membership.ts';
 import type { ScriptName } from '../../../kv/backends/redis/scripts.ts';
+import { registerKey, type RegisterKey } from '../../../kv/backends/registers.ts';
 import { VirtualClock } from '../../../kv/tools/testing/virtual-clock.ts';
 import { Journal } from '../../../kv/tools/testing/journal.ts';
 import { Incarnation, type Machine } from '../../../kv/tools/testing/incarnation.ts';
@@ -12,8 +13,14 @@ import { Connection, Link } from './link.ts';
 import type { Value } from './lua.ts';
 import { SimulatedRedis } from './server.ts';
 
-export const NAMESPACE = 'sim';
+const NAMESPACE = 'sim';
+export const HASH: string = `quorate:${NAMESPACE}`;
+export const INDEX: string = `${HASH}:$index`;
 const INSTANCES = 3;
+
+export function keyOf(name: string): RegisterKey {
+  return registerKey('sim', 'sim', 'key', name);
+}
 
 export interface Instance extends Machine {
   life: Incarnation | null;
@@ -103,12 +110,14 @@ export class RedisWorld {
     const life = new Incarnation({ machine: instance, clockwork, journal, seed: this.random.word(), saveMs: () => 0 });
     instance.life = life;
     const createClient = ({ url }: { url: string }): Connection => new Connection(this.linkOf(instance, url), life);
-    const host: BackendHost = {
+    const host: RedisHost = {
       env: life.env,
       namespace: NAMESPACE,
       load: () => Promise.resolve(createClient),
       onOutageChange: () => this.note(instance.place, 'outage', instance.backend?.outage ?? 'none'),
       onDataLost: () => this.note(instance.place, 'data lost'),
+      onRecovery: () => undefined,
+      onStartProgress: () => undefined,
       warn: (detail) => this.note(instance.place, 'warn', detail),
     };
     // The proposer uses its process only to exit after an internal error.
@@ -131,7 +140,7 @@ export class RedisWorld {
     const name = this.#scriptNames.get(command[1] ?? '');
     if (name === undefined) return reply;
     const number = [...this.servers.values()].indexOf(server) + 1;
-    this.note(instance.place, `s${number} ${name}`, `${shorten(command.slice(4))} -> ${shorten(reply)}`);
+    this.note(instance.place, `s${number} ${name}`, `${shorten(command.slice(5))} -> ${shorten(reply)}`);
     for (const listener of this.listeners) listener(name, instance, server);
     return reply;
   }

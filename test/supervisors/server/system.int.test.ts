@@ -140,7 +140,7 @@ test('a retire request stops only its server, even with malformed messages in th
     }
     for (const mail of [tuple(atom('$gen_call'), 1, 1), tuple(atom('$gen_cast'), nested(DEPTH_MAX - 1))]) {
       const { pid, ref } = await Slow.startMonitor();
-      self.send(pid, tuple(atom('system'), tuple(self.pid, 1), tuple(atom('$retire'), 0)));
+      self.send(pid, tuple(atom('system'), tuple(self.pid, 1), atom('$retire')));
       self.send(pid, mail);
       await self.receive(isDown(ref), { timeoutMs: 10_000 });
     }

@@ -1,10 +1,11 @@
 /** The components that the views share. */
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Action } from '../api-types.ts';
-import { act } from './poll.ts';
-import { linkTo, replaceRoute, type View } from './route.ts';
-import { useDashboard, type Health } from './context.ts';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { FullValue } from '../api-types.ts';
+import { bytes } from './format.ts';
+import { linkTo, replaceRoute, type Params } from './route.ts';
+import { useDashboard } from './context.ts';
+import type { Health } from './health.ts';
 
 interface CardProps {
   readonly title: string;
@@ -41,15 +42,57 @@ export function Pill({
   return <span class={`pill ${health}`}>{children}</span>;
 }
 
-/** The placeholder for an empty list. */
-export function Empty({ children }: { readonly children: ComponentChildren }): JSX.Element {
-  return <p class="empty">{children}</p>;
+interface PanelProps extends Omit<CardProps, 'isEven'> {
+  /** The parameters of the URL that closing the panel removes. */
+  readonly closes: readonly string[];
 }
 
-/** Replaces a view while its data cannot be read. An empty list would wrongly suggest that there are no items. */
-export function Unavailable({ title }: { readonly title: string }): JSX.Element {
-  const { workProblem } = useDashboard();
-  return <Card title={title}>{workProblem !== null && <p class="bad">{workProblem}</p>}</Card>;
+/** The details of a selected item. It takes the focus when it opens, and gives it back when it closes. */
+export function Panel({ closes, tools, wide = 12, ...card }: PanelProps): JSX.Element {
+  const panel = useRef<HTMLDivElement>(null);
+  const closed = useDashboard().linkHere(Object.fromEntries(closes.map((name) => [name, ''])) as Params);
+  useEffect(() => {
+    const opener = document.activeElement as HTMLElement | null;
+    const element = panel.current;
+    element?.focus({ preventScroll: true });
+    element?.scrollIntoView({ block: 'start' });
+    return () => void (element?.contains(document.activeElement) === true && opener?.focus());
+  }, []);
+  return (
+    <div class={`panel c${wide}`} ref={panel} tabIndex={-1}>
+      <Card
+        {...card}
+        tools={
+          <>
+            {tools}
+            <a class="button" href={closed}>
+              Close
+            </a>
+          </>
+        }
+      />
+    </div>
+  );
+}
+
+export function Value({ value }: { readonly value: FullValue }): JSX.Element {
+  return (
+    <>
+      <pre class="value" tabIndex={0}>
+        {value.fullText}
+      </pre>
+      <p class="soft">{bytes(value.bytes)} in the store</p>
+    </>
+  );
+}
+
+/** An element loses the focus when a poll moves it within a list. */
+export function useKeptFocus(): void {
+  const focused = document.activeElement as HTMLElement | null;
+  useLayoutEffect(() => {
+    if (document.activeElement === document.body && focused?.isConnected === true)
+      focused.focus({ preventScroll: true });
+  });
 }
 
 export function NodeLink({ node }: { readonly node: string }): JSX.Element {
@@ -76,6 +119,7 @@ interface TableProps<T> {
 }
 
 export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.Element {
+  useKeptFocus();
   return (
     <div class="scroll">
       <table>
@@ -104,75 +148,32 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
   );
 }
 
-/** A field that filters a list. The search term is stored in the URL. */
-export function Filter({ view, what }: { readonly view: View; readonly what: string }): JSX.Element {
-  const { chosen } = useDashboard();
+/** A field that filters a list. The search term is stored in the URL, but what the user is typing comes first. */
+export function Filter({ what }: { readonly what: string }): JSX.Element {
+  const input = useRef<HTMLInputElement>(null);
   const timer = useRef(0);
-  const onInput = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }): void => {
+  const applied = useRef('');
+  const find = useDashboard().chosen['find'] ?? '';
+  useLayoutEffect(() => {
+    if (input.current !== null && find !== applied.current) input.current.value = applied.current = find;
+  }, [find]);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const apply = (): void => {
+    applied.current = input.current?.value ?? '';
+    replaceRoute({ find: applied.current, cursor: '' });
+  };
+  const onInput = (): void => {
     clearTimeout(timer.current);
-    const find = currentTarget.value;
-    timer.current = setTimeout(() => replaceRoute(view, { ...chosen, find }), 150);
+    timer.current = setTimeout(apply, 150);
   };
-  return (
-    <input
-      type="search"
-      class="find"
-      value={chosen['find'] ?? ''}
-      onInput={onInput}
-      placeholder={what}
-      aria-label={what}
-    />
-  );
-}
-
-interface ActionButtonProps {
-  readonly action: Action;
-  readonly label: string;
-  /** A warning about the consequences. If it is set, the action needs a second click. */
-  readonly warning?: string;
-}
-
-/** A button that runs an action and then shows its result. It is hidden on a read-only dashboard. */
-export function ActionButton({ action, label, warning }: ActionButtonProps): JSX.Element | null {
-  const { cluster } = useDashboard();
-  const [phase, setPhase] = useState<'idle' | 'sure' | 'busy'>('idle');
-  const [result, setResult] = useState<{ readonly ok: boolean; readonly text: string } | null>(null);
-  useEffect(() => {
-    if (phase !== 'sure' && result === null) return undefined;
-    const timer = setTimeout(() => (setPhase('idle'), setResult(null)), 5000);
-    return () => clearTimeout(timer);
-  }, [phase, result]);
-  if (!cluster.mayAct) return null;
-  const onClick = async (): Promise<void> => {
-    if (warning !== undefined && phase === 'idle') return setPhase('sure');
-    setPhase('busy');
-    setResult(await act(action));
-    setPhase('idle');
-  };
-  if (result !== null)
-    return (
-      <span role="status" class={result.ok ? 'soft' : 'bad'}>
-        {result.text}
-      </span>
-    );
-  return (
-    <button
-      type="button"
-      class={phase === 'sure' ? 'sure' : ''}
-      disabled={phase === 'busy'}
-      onClick={onClick}
-      title={warning}
-    >
-      {phase === 'sure' ? `Confirm ${label.toLowerCase()}` : phase === 'busy' ? 'Working …' : label}
-    </button>
-  );
+  return <input ref={input} type="search" class="find" onInput={onInput} placeholder={what} aria-label={what} />;
 }
 
 /** A shell command that a click copies to the clipboard. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const onClick = async (): Promise<void> => {
-    await navigator.clipboard.writeText(text).catch(() => undefined);
+    await navigator.clipboard.writeText(text);
     setCopied(true);
     setTimeout(() => setCopied(false), 1500);
   };
@@ -181,21 +182,5 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
       <code>{text}</code>
       <span class="soft">{isCopied ? 'copied' : 'copy'}</span>
     </button>
-  );
-}
-
-/** A note below a truncated list. */
-export function TruncationNote({
-  total,
-  shown,
-}: {
-  readonly total: number;
-  readonly shown: number;
-}): JSX.Element | null {
-  if (shown >= total) return null;
-  return (
-    <p class="soft cut">
-      Showing {shown} of {total.toLocaleString('en-US')}. Use the filter to find the others.
-    </p>
   );
 }

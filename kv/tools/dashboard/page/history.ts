@@ -2,7 +2,7 @@
  * The time series of the charts. Nodes report cumulative counters, and the browser computes rates from consecutive
  * polls. Only the browser keeps this history, for 15 minutes.
  */
-import type { ClusterResponse, NodeReport, ObservedNode, OperationReport } from '../api-types.ts';
+import type { ActorTypeReport, ClusterResponse, NodeReport, ObservedNode, OperationReport } from '../api-types.ts';
 
 export const SAMPLES_MAX = 450;
 
@@ -21,15 +21,19 @@ export interface Sample {
   readonly roundTripMs: number | null;
   readonly queuedBytes: number;
   readonly waiting: number | null;
+  /** For each actor type, the calls, messages and timers per second. */
+  readonly actorRates: Readonly<Record<string, ActorRuns>>;
 }
 
-type Counters = Pick<NodeReport, 'nowAtMs' | 'threads' | 'buckets'>;
+type ActorRuns = Pick<ActorTypeReport, 'type' | 'done' | 'failed'>;
+type Counters = Pick<NodeReport, 'nowAtMs' | 'threads' | 'buckets' | 'actorTypes'>;
 
 /** The difference between the last two reports of a node. */
 interface Change {
   readonly busy: number;
   readonly passedMs: number;
   readonly operations: readonly OperationReport[];
+  readonly runs: readonly ActorRuns[];
 }
 
 interface Known {
@@ -84,6 +88,7 @@ function sampleOf(
     atMs,
     rates: changes.length === 0 ? null : rates,
     failedRate,
+    actorRates: actorRatesOf(changes.map(([, change]) => change)),
     p50Ms: quantile(durations, boundsMs, 0.5),
     p99Ms: quantile(durations, boundsMs, 0.99),
     busy: Object.fromEntries(changes.map(([node, { busy }]) => [node, busy])),
@@ -97,7 +102,33 @@ function sampleOf(
 function changeOf(now: Counters, before: Counters | undefined): Change | null {
   const passedMs = now.nowAtMs - (before?.nowAtMs ?? now.nowAtMs);
   if (before === undefined || passedMs <= 0) return null;
-  return { passedMs, busy: busiest(now, before, passedMs), operations: operationsSince(now, before) };
+  return {
+    passedMs,
+    busy: busiest(now, before, passedMs),
+    operations: operationsSince(now, before),
+    runs: runsSince(now, before),
+  };
+}
+
+function runsSince(now: Counters, before: Counters): ActorRuns[] {
+  return now.actorTypes.map(({ type, done, failed }) => {
+    const last = before.actorTypes.find((one) => one.type === type);
+    return { type, done: Math.max(0, done - (last?.done ?? 0)), failed: Math.max(0, failed - (last?.failed ?? 0)) };
+  });
+}
+
+function actorRatesOf(changes: readonly Change[]): Sample['actorRates'] {
+  const rates = new Map<string, ActorRuns>();
+  for (const { runs, passedMs } of changes)
+    for (const { type, done, failed } of runs) {
+      const [known, perSecond] = [rates.get(type), 1000 / passedMs];
+      rates.set(type, {
+        type,
+        done: (known?.done ?? 0) + done * perSecond,
+        failed: (known?.failed ?? 0) + failed * perSecond,
+      });
+    }
+  return Object.fromEntries(rates);
 }
 
 function busiest(now: Counters, before: Counters, passedMs: number): number {

@@ -7,8 +7,6 @@ import type { NodeEvent, ObservedNode } from '../api-types.ts';
 export interface MergedEvent extends NodeEvent {
   /** The node that reported the displayed occurrence. */
   readonly node: string;
-  /** The number of occurrences. */
-  readonly times: number;
 }
 
 /** Reports that different nodes make within this time are considered to be about the same event. */
@@ -21,7 +19,7 @@ export function mergeEvents(
   kind?: NodeEvent['kind'],
 ): readonly MergedEvent[] {
   const all = nodes
-    .flatMap(({ node, report }) => (report?.events ?? []).map((one): MergedEvent => ({ ...one, node, times: 1 })))
+    .flatMap(({ node, report }) => (report?.events ?? []).map((one): MergedEvent => ({ ...one, node })))
     .sort((a, b) => b.atMs - a.atMs)
     .filter((one, _i, every) => (kind === undefined ? !isRedundant(one, every) : one.kind === kind));
   const groups: [MergedEvent, ...MergedEvent[]][] = [];
@@ -33,12 +31,19 @@ export function mergeEvents(
   return groups.slice(0, most).map(summarize);
 }
 
+/** It stays the same when the event occurs again, so that its element stays open. */
+export function identityOf({ kind, subject, child, text, node, number }: MergedEvent): string {
+  return kind === 'crash' || kind === 'child' ? JSON.stringify([kind, subject, child, text]) : `${node} ${number}`;
+}
+
 /** A group is shown as its newest event. A group of stalls keeps that time, but describes the longest stall. */
 function summarize(group: readonly [MergedEvent, ...MergedEvent[]]): MergedEvent {
   const [newest] = group;
   const worst = group.reduce((a, b) => ((b.durationMs ?? 0) > (a.durationMs ?? 0) ? b : a));
-  const counted = isClusterWide(newest) ? group.filter(({ node }) => node === newest.node) : group;
-  return { ...worst, atMs: newest.atMs, times: counted.length };
+  const counted: readonly MergedEvent[] = isClusterWide(newest)
+    ? group.filter(({ node }) => node === newest.node)
+    : group;
+  return { ...worst, atMs: newest.atMs, times: counted.reduce((sum, { times }) => sum + times, 0) };
 }
 
 const AFTER_MS = 1000;

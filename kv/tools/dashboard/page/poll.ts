@@ -1,67 +1,58 @@
-/** The client of the JSON API. It polls only while the browser tab is visible. */
+/** Repeats a request while the browser tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { Action, ActionResponse } from '../api-types.ts';
+import { get } from './client.ts';
 
+/** With neither field, the data is loading. With only a problem it has failed, and with both it is stale. */
 export interface Polled<T> {
-  /** The last successful response. It is kept while later requests fail. */
-  readonly value: T | null;
-  /** The error of the last request, or null if it succeeded. */
-  readonly problem: string | null;
+  /** The last response to this path. It is kept while later requests fail. */
+  readonly value?: T | undefined;
+  /** Why the last request has failed, or that it is overdue. */
+  readonly problem?: string | undefined;
 }
 
-const TIMEOUT_MS = 15_000;
+const OVERDUE_MS = 4000;
+const REFRESH = 'refresh';
 
-/** Polls `path` unless it is null. After the path changes, the old value remains until the first new response. */
-export function usePolled<T>(path: string | null, everyMs: number, onValue?: (value: T) => void): Polled<T> {
-  const [polled, setPolled] = useState<Polled<T>>({ value: null, problem: null });
+/** Repeats all polls at once, because an action has changed something. */
+export function refreshAll(): void {
+  document.dispatchEvent(new Event(REFRESH));
+}
+
+export function usePolled<T>(path: string, everyMs: number, onValue?: (value: T) => void): Polled<T> {
+  const [polled, setPolled] = useState<Polled<T> & { readonly path: string }>({ path });
   const callback = useRef(onValue);
   callback.current = onValue;
   useEffect(() => {
-    if (path === null) return undefined;
-    const ending = new AbortController();
-    let timer = 0;
+    let [timer, latest] = [0, new AbortController()];
+    const fail = (problem: string): void =>
+      setPolled((old) => ({ path, problem, value: old.path === path ? old.value : undefined }));
+    const onOverdue = (): void =>
+      setPolled((old) => (old.value === undefined ? old : { problem: 'The answer is overdue.', ...old }));
     const ask = async (): Promise<void> => {
       clearTimeout(timer);
+      latest.abort();
       if (document.hidden) return;
-      try {
-        const value = await get<T>(path, ending.signal);
-        if (ending.signal.aborted) return;
-        callback.current?.(value);
-        setPolled({ value, problem: null });
-      } catch (error) {
-        if (ending.signal.aborted) return;
-        setPolled(({ value }) => ({ value, problem: (error as Error).message }));
+      const { signal } = (latest = new AbortController());
+      timer = setTimeout(onOverdue, OVERDUE_MS);
+      const [result] = await Promise.allSettled([get<T>(path, signal)]);
+      if (signal.aborted) return;
+      if (result.status === 'rejected') fail((result.reason as Error).message);
+      else {
+        callback.current?.(result.value);
+        setPolled({ path, value: result.value });
       }
       clearTimeout(timer);
       timer = setTimeout(ask, everyMs);
     };
-    const onVisible = (): void => void (document.hidden || ask());
-    document.addEventListener('visibilitychange', onVisible);
+    const listening = new AbortController();
+    for (const name of ['visibilitychange', REFRESH])
+      document.addEventListener(name, ask, { signal: listening.signal });
     void ask();
     return () => {
-      ending.abort();
+      listening.abort();
+      latest.abort();
       clearTimeout(timer);
-      document.removeEventListener('visibilitychange', onVisible);
     };
   }, [path, everyMs]);
-  return polled;
-}
-
-/** Fetches JSON from the API. Rejects with an error whose message can be displayed. */
-export async function get<T>(path: string, signal: AbortSignal): Promise<T> {
-  const response = await fetch(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) });
-  if (!response.ok) throw new Error((await response.text()).trim());
-  return (await response.json()) as T;
-}
-
-/** Runs an action. A failure is returned as a result instead of a rejection. */
-export async function act(action: Action): Promise<ActionResponse> {
-  try {
-    const headers = { 'content-type': 'application/json' };
-    const response = await fetch('do', { method: 'POST', headers, body: JSON.stringify(action) });
-    if (!response.ok) return { ok: false, text: (await response.text()).trim() };
-    return (await response.json()) as ActionResponse;
-  } catch (error) {
-    return { ok: false, text: (error as Error).message };
-  }
+  return polled.path === path ? polled : {};
 }

@@ -43,7 +43,8 @@ export function useRoute(): Route {
 }
 
 /** Navigates without adding a history entry, so that the Back button does not replay the typing in a search field. */
-export function replaceRoute(view: View, chosen: Params): void {
-  history.replaceState(null, '', linkTo(view, chosen));
+export function replaceRoute(changes: Params): void {
+  const { view, chosen } = readRoute(location.hash);
+  history.replaceState(null, '', linkTo(view, { ...chosen, ...changes }));
   dispatchEvent(new HashChangeEvent('hashchange'));
 }

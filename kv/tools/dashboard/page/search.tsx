@@ -1,106 +1,95 @@
 /** The search field in the header. It finds keys, locks, actors, singletons, schedules, processes and nodes by name. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ActorsResponse, KeysResponse, ProcessesResponse, CoordinationResponse } from '../api-types.ts';
-import { get } from './poll.ts';
-import { linkTo, type View } from './route.ts';
 import { useDashboard } from './context.ts';
+import { searchAll, type Results } from './search-all.ts';
 
-interface Found {
-  readonly what: string;
-  readonly name: string;
-  readonly to: string;
-}
-
-const EACH_MAX = 5;
 const DEBOUNCE_MS = 200;
 
 export function Search(): JSX.Element {
   const { cluster } = useDashboard();
-  const [text, setText] = useState('');
-  const [found, setFound] = useState<readonly Found[] | null>(null);
+  const [typed, setTyped] = useState('');
+  const [isOpen, setOpen] = useState(false);
+  const [answer, setAnswer] = useState<readonly [text: string, Results] | null>(null);
   const place = useRef<HTMLDivElement>(null);
-  const nodes = useRef(cluster.nodes);
-  nodes.current = cluster.nodes;
+  /** Enter was pressed before the results had arrived. */
+  const isEntered = useRef(false);
+  const text = typed.trim();
+  const results = answer?.[0] === text ? answer[1] : null;
+  const close = (): void => (setTyped(''), setAnswer(null), void (isEntered.current = false));
+  const openFirst = ({ found: [first] }: Results): void => {
+    isEntered.current = false;
+    if (first === undefined) return;
+    location.hash = first.to;
+    close();
+  };
   useEffect(() => {
-    if (text === '') return setFound(null);
     const ending = new AbortController();
-    const timer = setTimeout(async () => {
-      const named = nodes.current.filter(({ node }) => node.includes(text)).slice(0, EACH_MAX);
-      const nodeResults = named.map(({ node }) => ({ what: 'node', name: node, to: linkTo('metrics', { node }) }));
-      const others = await searchAll(text, ending.signal);
-      if (!ending.signal.aborted) setFound([...nodeResults, ...others]);
-    }, DEBOUNCE_MS);
+    const search = async (): Promise<void> => {
+      const found = await searchAll(text, cluster, ending.signal);
+      if (ending.signal.aborted) return;
+      setAnswer([text, found]);
+      if (isEntered.current) openFirst(found);
+    };
+    const timer = text === '' ? 0 : setTimeout(search, DEBOUNCE_MS);
     return () => (clearTimeout(timer), ending.abort());
   }, [text]);
-  const close = (): void => setText('');
   const onKey = (event: KeyboardEvent): void => {
+    const stops = [...(place.current?.querySelectorAll<HTMLElement>('input, a') ?? [])];
+    const position = stops.indexOf(document.activeElement as HTMLElement);
     if (event.key === 'Escape') {
       close();
-      (document.activeElement as HTMLElement | null)?.blur();
+      stops[position]?.blur();
+    } else if (event.key === 'Enter' && position === 0) {
+      isEntered.current = true;
+      if (results !== null) openFirst(results);
+    } else if (event.key === 'ArrowDown' || event.key === 'ArrowUp') {
+      event.preventDefault();
+      stops[position + (event.key === 'ArrowDown' ? 1 : -1)]?.focus();
     }
-    const links = [...(place.current?.querySelectorAll<HTMLElement>('input, a') ?? [])];
-    const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
-    if (step === 0) return;
-    event.preventDefault();
-    links[links.indexOf(document.activeElement as HTMLElement) + step]?.focus();
   };
-  const onLeave = (event: FocusEvent): void => {
-    if (place.current?.contains(event.relatedTarget as Node | null) !== true) close();
-  };
+  const onLeave = (event: FocusEvent): void =>
+    setOpen(place.current?.contains(event.relatedTarget as Node | null) === true);
   return (
-    <div class="find-all" ref={place} onKeyDown={onKey} onFocusOut={onLeave}>
+    <div class="find-all" ref={place} onKeyDown={onKey} onFocusIn={() => setOpen(true)} onFocusOut={onLeave}>
       <input
         id="find-all"
         type="search"
-        value={text}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-        placeholder="Search keys, locks, processes  /"
+        value={typed}
+        onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+        placeholder="Search keys, locks, actors  /"
         aria-label="Search by name"
         autocomplete="off"
       />
-      {found !== null && text !== '' && (
-        <ul class="found">
-          {found.length === 0 && <li class="soft">No matches.</li>}
-          {found.map(({ what, name, to }) => (
-            <li key={to}>
-              <a href={to} onClick={close}>
-                <span class="soft">{what}</span> {name}
-              </a>
-            </li>
-          ))}
-        </ul>
-      )}
+      {isOpen && text !== '' && <Found results={results} onChosen={close} />}
     </div>
   );
 }
 
-async function searchAll(text: string, signal: AbortSignal): Promise<readonly Found[]> {
-  const find = new URLSearchParams({ find: text }).toString();
-  const ask = <T,>(path: string): Promise<T | null> => get<T>(`${path}?${find}`, signal).catch(() => null);
-  const [work, actors, keys, processes] = await Promise.all([
-    ask<CoordinationResponse>('work'),
-    ask<ActorsResponse>('actors'),
-    ask<KeysResponse>('keys'),
-    ask<ProcessesResponse>('processes'),
-  ]);
-  const named = (what: string, view: View, all: readonly { readonly name: string }[] = []): Found[] =>
-    all.slice(0, EACH_MAX).map(({ name }) => ({ what, name, to: linkTo(view, { find: name }) }));
-  return [
-    ...named('lock', 'locks', work?.locks.shown),
-    ...(actors?.shown ?? [])
-      .slice(0, EACH_MAX)
-      .map(({ type, key }) => ({ what: type, name: key, to: linkTo('actors', { type, key }) })),
-    ...named('singleton', 'singletons', work?.singletons.shown),
-    ...named('leader', 'singletons', work?.leaders.shown),
-    ...named('schedule', 'schedules', work?.schedules.shown),
-    ...(keys?.shown ?? [])
-      .slice(0, EACH_MAX)
-      .map(({ id, name }) => ({ what: 'key', name, to: linkTo('store', { key: id }) })),
-    ...(processes?.shown ?? []).slice(0, EACH_MAX).map(({ node, id, name, runs }) => ({
-      what: 'process',
-      name: name ?? runs,
-      to: linkTo('processes', { node, process: id }),
-    })),
-  ];
+function Found({
+  results,
+  onChosen,
+}: {
+  readonly results: Results | null;
+  readonly onChosen: () => void;
+}): JSX.Element {
+  const isEmpty = results !== null && results.found.length + results.problems.length === 0;
+  return (
+    <ul class="found">
+      {results === null && <li class="loading">Searching …</li>}
+      {isEmpty && <li class="empty">No matches.</li>}
+      {results?.found.map(({ what, name, to }) => (
+        <li key={`${what} ${to}`}>
+          <a href={to} onClick={onChosen}>
+            <span class="soft">{what}</span> {name}
+          </a>
+        </li>
+      ))}
+      {results?.problems.map((problem) => (
+        <li key={problem} class="failed">
+          {problem}
+        </li>
+      ))}
+    </ul>
+  );
 }

@@ -6,7 +6,8 @@ import type { JSX } from 'preact';
 import type { ClusterResponse, ObservedNode } from '../api-types.ts';
 import { millis } from './format.ts';
 import { linkTo } from './route.ts';
-import { roleOf, useDashboard } from './context.ts';
+import { useDashboard } from './context.ts';
+import { roleOf } from './health.ts';
 
 const MEMBERS_DRAWN_MAX = 7;
 const NON_VOTERS_DRAWN_MAX = 12;
@@ -41,7 +42,7 @@ const roundTripText = (roundTrip: RoundTrip): string =>
 export function Topology(): JSX.Element {
   const { cluster } = useDashboard();
   const voters = new Set(cluster.status?.configuration?.members.map(({ name }) => name));
-  const members = cluster.nodes.filter(({ node }) => voters.has(node) || cluster.status?.backend != null);
+  const members = cluster.nodes.filter(({ node }) => voters.has(node) || cluster.status?.mode !== 'paxos');
   const nonVoters = cluster.nodes.filter((node) => !members.includes(node));
   const isSmall = members.length <= MEMBERS_DRAWN_MAX && nonVoters.length <= NON_VOTERS_DRAWN_MAX;
   return isSmall ? (

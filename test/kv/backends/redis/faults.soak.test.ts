@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Versioned } from '../../../../kv/backends/registers.ts';
 import { StoreError } from '../../../../kv/errors.ts';
 import { Random } from '../../../../kv/tools/testing/random.ts';
 import {
@@ -13,8 +12,7 @@ import {
   type RedisServerProgram,
 } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
-
-const increment = (current: Versioned | null): number => ((current?.value as number | undefined) ?? 0) + 1;
+import { increment, keyOf } from '../contract/store.ts';
 
 async function fail(server: RedisServerProgram, fault: 'restart' | 'wipe' | 'freeze', forMs: number): Promise<void> {
   if (fault === 'freeze') server.freeze();
@@ -42,7 +40,7 @@ test('two of five servers fail at a time, and the count is exact', { skip: skipW
   const writers = instances.map(async ({ backend }) => {
     while (isRunning) {
       try {
-        counts.push((await backend.change('count', increment)).current?.value as number);
+        counts.push(Number((await backend.change(keyOf('count'), increment)).current.bytes));
       } catch (error) {
         assert.ok(error instanceof StoreError);
         if (error.outcome === 'unknown') unknown += 1;
@@ -62,6 +60,6 @@ test('two of five servers fail at a time, and the count is exact', { skip: skipW
   isRunning = false;
   await Promise.all(writers);
   assert.equal(new Set(counts).size, counts.length, 'no count is acknowledged twice');
-  const total = (await instances[0]?.backend.read('count'))?.value as number;
+  const total = Number((await instances[0]?.backend.read(keyOf('count')))?.bytes);
   assert.ok(total >= counts.length && total <= counts.length + unknown, `${total} of ${counts.length} + ${unknown}`);
 });

@@ -12,9 +12,10 @@ import type { Ballot, Cell, RegisterReply, RegisterRequest } from '../../../../k
 import { adopt } from '../../../../kv/paxos/transfer.ts';
 import { Random } from '../../../../kv/tools/testing/random.ts';
 import { RedisServerProgram, skipWithoutRedis, skipWithoutValkey, VALKEY } from '../../../kit/redis-servers.ts';
+import { keyOf } from '../contract/store.ts';
 
 const EPOCHS = 8;
-const KEYS = ['a', 'b\0é', 'ÿ'];
+const KEYS = ['a', 'b\0é', 'ÿ'].map((name) => keyOf(name));
 /** Each epoch begins with low rounds again, which the rules for versions refuse. */
 const STEPS_PER_EPOCH = 40;
 
@@ -69,11 +70,11 @@ test('the Lua acceptor on Valkey replies as the TypeScript acceptor does', { ski
 async function compareWithAcceptor(t: TestContext, name?: string): Promise<void> {
   const client = await (await RedisServerProgram.start(t, ['--appendonly', 'no'], name)).connect();
   const run = <T>(script: ScriptName, ...args: string[]): Promise<T> =>
-    client.sendCommand(['EVAL', SCRIPTS[script].text, '1', 'hash', ...args]);
+    client.sendCommand(['EVAL', SCRIPTS[script].text, '3', 'hash', 'index', 'before', ...args]);
   const kinds = new Set<string>();
   for (let seed = 1; seed <= 10; seed++) {
     await client.flushAll();
-    const [, claim = ''] = await run<string[]>('status', 'claim', '');
+    const [, claim = ''] = await run<string[]>('status', 'claim', '', '');
     const member = newMember('address', claim, 1);
     const acceptor = createAcceptor(member, false);
     const random = new Random(seed);
@@ -88,7 +89,13 @@ async function compareWithAcceptor(t: TestContext, name?: string): Promise<void>
         const effects: AcceptorEffect[] = [];
         stepAcceptor(acceptor, request, effects);
         const expected = effects.flatMap((one): RegisterReply[] => (one.kind === 'reply' ? [one.message] : []));
-        const [clock, [answer = []]] = await run<[string, string[][]]>('vote', ...asMember, ...encodeRequest(request));
+        const [clock, [answer = []]] = await run<[string, string[][]]>(
+          'vote',
+          ...asMember,
+          '',
+          '{}',
+          encodeRequest(request),
+        );
         const reply = decodeReply(answer, { from: 0, epoch, ballot: request.ballot, clock: Number(clock) });
         assert.deepEqual(reply, expected[0] ?? null, `seed ${seed}: ${JSON.stringify(request)}`);
         for (const { kind } of expected) kinds.add(kind);

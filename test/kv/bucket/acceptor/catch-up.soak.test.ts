@@ -52,7 +52,7 @@ test('a member that catches up asks again after it has received a malformed key 
     const call = GenServer.call.bind(GenServer) as (...args: unknown[]) => Promise<unknown>;
     t.mock.method(GenServer, 'call', async (to: unknown, request: { kind?: string }, ...rest: unknown[]) => {
       const answer = await call(to, request, ...rest);
-      return request.kind === 'keys' && answer instanceof Uint8Array && ++listings <= 2
+      return request.kind === 'page' && answer instanceof Uint8Array && ++listings <= 2
         ? answer.subarray(0, -1)
         : answer;
     });

@@ -7,14 +7,8 @@ import fc from 'fast-check';
 import { AcceptorServer } from '../../../../kv/bucket/acceptor/acceptor-server.ts';
 import { settleDisputes, type NewestCells } from '../../../../kv/bucket/disputes.ts';
 import { Feed, Learner } from '../../../../kv/bucket/learner/learner.ts';
-import {
-  isDisputed,
-  Lister,
-  PAGE_TIMEOUT_MS,
-  readKeysPage,
-  writeKeysPage,
-} from '../../../../kv/bucket/listing-pages.ts';
-import { SHARDS } from '../../../../kv/storage/keys/shards.ts';
+import { isDisputed, isReadable, writeKeysPage } from '../../../../kv/bucket/listing-pages.ts';
+import { rangeOfPrefix, sortPrefixOf } from '../../../../kv/order.ts';
 import { PrefixIndex, selectsOf, type Selector } from '../../../../kv/selector.ts';
 import { kv, PaxosKV } from '../../../../kv/index.ts';
 import { encodeKey } from '../../../../kv/key.ts';
@@ -25,33 +19,9 @@ import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { CONCURRENT_LISTINGS_MAX } from '../../../../kv/bucket/list-keys.ts';
 import { realEnv } from '../../../../runtime/env.ts';
 import { atom, tuple } from '../../../../runtime/index.ts';
-import { assertLinear8x } from '../../../supervisors/linear.ts';
 import { configOf } from '../../paxos/small-cluster.ts';
 import { LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
 import { SlowWorld } from '../../kit/slow-world.ts';
-
-/** Requests a part for every prefix before the first part is ready. Gathering one part takes `gatherMs`. */
-async function askAll(prefixes: readonly string[], gatherMs = 0): Promise<{ gathered: number; answered: number }> {
-  const counts = { gathered: 0, answered: 0 };
-  let nowMs = 0;
-  const lister = new Lister({ ...realEnv, now: () => nowMs }, async () => {
-    counts.gathered += 1;
-    await Promise.resolve();
-    nowMs += gatherMs;
-    return { next: 1, entries: [] };
-  });
-  await Promise.all(prefixes.map((prefix) => lister.request(0, prefix, () => (counts.answered += 1))));
-  return counts;
-}
-
-test('a part of a listing is gathered once for all waiting callers, and not for callers that have timed out', async () => {
-  assert.deepEqual(await askAll(Array(1000).fill('m')), { gathered: 2, answered: 1000 });
-  assert.deepEqual(await askAll(Array(1000).fill('m'), PAGE_TIMEOUT_MS), { gathered: 1, answered: 1 });
-});
-
-test('the memory used by waiting listing requests is bounded', async () => {
-  assert.equal((await askAll(Array(100).fill('m'.repeat(2 ** 20)))).answered, 31);
-});
 
 const BALLOT = { epoch: 1, round: 1, proposer: 1 };
 const CELL = { live: true, once: true, value: null, created: BALLOT, bind: null, history: [], historyCut: BALLOT };
@@ -67,40 +37,33 @@ const entryOf = (key: Key): KeyedEntry => [
   { ...NOTHING_HELD, promised: BALLOT, acceptedAt: BALLOT, seen: null, cell: CELL },
 ];
 
-test('concurrent listings of many prefixes return the same keys as separate listings', () =>
+test('an index of prefixes finds each prefix that selects a key, until that prefix is deleted', () =>
   fc.assert(
-    fc.asyncProperty(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), async (some, starts) => {
-      const keys = [...new Set(some.map(encoded))];
-      const lister = new Lister(realEnv, () => Promise.resolve({ next: 1, entries: keys.map(entryOf) }));
+    fc.property(fc.array(shortKey), fc.array(shortKey, { minLength: 20, maxLength: 30 }), (some, starts) => {
+      const keys = some.map(encoded);
       const index = new PrefixIndex<Selector>();
       const selectors = starts.map((start) => ({ kind: 'prefix', prefix: encoded(start) }) as const);
       for (const selector of selectors) index.add(selector, selector);
-      const listed = await Promise.all(
-        selectors.map(({ prefix }) => new Promise<Uint8Array>((resolve) => void lister.request(0, prefix, resolve))),
-      );
-      for (const [i, selector] of selectors.entries()) {
-        const meant = keys.filter(selectsOf(selector));
-        assert.deepEqual(new Set(readKeysPage(listed[i]).entries.map(([key]) => key)), new Set(meant));
-        assert.ok(meant.every((key) => [...index.candidates(key)].includes(selector)));
+      for (const selector of selectors) {
+        assert.ok(keys.filter(selectsOf(selector)).every((key) => index.candidates(key).includes(selector)));
         index.delete(selector, selector);
       }
       assert.deepEqual(
-        keys.flatMap((key) => [...index.candidates(key)]),
+        keys.flatMap((key) => index.candidates(key)),
         [],
       );
     }),
   ));
 
-test('writing and listing each of many watched prefixes takes linear time', () =>
-  assertLinear8x(500, async (count) => {
-    const prefixes = Array.from({ length: count }, (_, i) => encoded(['room', i]));
-    const entries = prefixes.map(entryOf);
-    const learned = new Learner(realEnv);
-    for (const prefix of prefixes) learned.add(new Feed({ kind: 'prefix', prefix }, 1, () => undefined));
-    for (const key of prefixes) learned.onPurged(key);
-    const lister = new Lister({ ...realEnv, now: () => 0 }, () => Promise.resolve({ next: 1, entries }));
-    await Promise.all(prefixes.map((prefix) => lister.request(0, prefix, () => undefined)));
-  }));
+test('a write is compared only with the watched prefixes that resemble its key', (t) => {
+  const prefixes = Array.from({ length: 500 }, (_, i) => encoded(['room', i]));
+  const feeds = prefixes.map((prefix) => new Feed({ kind: 'prefix', prefix }, 1, () => undefined));
+  const mocks = feeds.map((feed) => t.mock.method(feed, 'selects').mock);
+  const learned = new Learner(realEnv);
+  for (const feed of feeds) learned.add(feed);
+  for (const key of prefixes) learned.onPurged(key);
+  assert.deepEqual(new Set(mocks.map((mock) => mock.callCount())), new Set([1]));
+});
 
 test('each of a thousand prefix watches receives the existing value', () =>
   withCluster(async (cluster) => {
@@ -125,7 +88,7 @@ for (const nodes of [3, 5])
       const stop = new AbortController();
       const listing = n1.run(async (self) => {
         while (!stop.signal.aborted) {
-          seen.add((await PaxosKV.keys()).sort().join());
+          seen.add((await PaxosKV.keys()).join());
           await self.receive({ timeoutMs: 1, otherwise: null });
         }
       });
@@ -147,12 +110,13 @@ test('an unresponsive member does not delay a listing', () =>
     assert.deepEqual(await n1.run(() => PaxosKV.keys({ timeoutMs: 500 })), ['k']);
   }));
 
-const partOf = (next: number, key: Key): Uint8Array => writeKeysPage({ next, entries: [entryOf(key)] }, null);
+const RANGE = rangeOfPrefix(sortPrefixOf({ kind: 'prefix', prefix: encoded('k') }));
+const partOf = (next: string, key: Key): Uint8Array => writeKeysPage({ next, entries: [entryOf(key)] });
 const MALFORMED_PARTS: Readonly<Record<string, Uint8Array>> = {
-  'cannot be read': partOf(SHARDS, encoded('k')).subarray(0, -1),
-  'has a malformed key': partOf(SHARDS, `${encoded('k')}!`),
-  'has a key that was not asked for': partOf(SHARDS, encoded('other')),
-  'does not advance the cursor': partOf(0, encoded('k')),
+  'cannot be read': partOf(RANGE.to, encoded('k')).subarray(0, -1),
+  'has a malformed key': partOf(RANGE.to, `${encoded('k')}!`),
+  'ends beyond the range': partOf(`${RANGE.to}z`, encoded('other')),
+  'does not advance the cursor': partOf(RANGE.from, encoded('k')),
 };
 
 for (const [fault, wrong] of Object.entries(MALFORMED_PARTS))
@@ -252,6 +216,22 @@ test('a listing disputes a fast value that some members lack, and at first a val
   assert.deepEqual(disputes(fast, fast, fast), [false, false]);
   assert.deepEqual(disputes(chosen, NOTHING_HELD), [true, false]);
   assert.deepEqual(disputes(chosen, chosen, NOTHING_HELD), [false, false]);
+});
+
+test('a listing uses the start of a value only if a quorum holds it and one member knows that it is chosen', () => {
+  const accepted = { ...NOTHING_HELD, acceptedAt: BALLOT, acceptedEpoch: 1, cell: CELL };
+  const chosen = { ...accepted, chosen: true };
+  const older = { ...chosen, acceptedAt: { ...BALLOT, round: BALLOT.round - 1 } };
+  const replies = [
+    [accepted, chosen],
+    [accepted, accepted, accepted],
+    [chosen, NOTHING_HELD],
+    [accepted, accepted, older],
+  ];
+  assert.deepEqual(
+    replies.map((held) => isReadable(accepted, held, configOf(3))),
+    [true, false, false, false],
+  );
 });
 
 test('the number of concurrent listing requests to a member is limited, however many watches start', (t) =>

@@ -143,7 +143,7 @@ test('operations fail with no_bucket if the bucket was never started on this nod
     assertResult(await PaxosKV.get('key', { bucket: 'Other' }), failed('no_bucket', 'not-applied'));
     assertResult(await PaxosKV.keys({ bucket: 'Other', strict: true }), failed('no_bucket', 'not-applied'));
     await assert.rejects(kv.get('key', { bucket: 'Other' }), fails('no_bucket', 'not-applied'));
-    assert.deepEqual(await PaxosKV.keys({ bucket: 'Other' }), []);
+    await assert.rejects(PaxosKV.keys({ bucket: 'Other' }), fails('no_bucket', 'not-applied'));
     const bucket = a.node.whereis('PaxosKV');
     assert.ok(isPid(bucket));
     await a.node.run((self) => self.exit(bucket, Exit.kill));

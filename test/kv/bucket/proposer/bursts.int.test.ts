@@ -21,6 +21,22 @@ test('a burst of thousands of operations succeeds, and so does a burst of large 
     await first.node.run(() => Promise.all(few.map((key) => kv.set(key, large, LONG_TIMEOUT))));
   }));
 
+test('a burst of new keys has no unknown outcome while another node purges keys', () =>
+  withCluster(async (cluster) => {
+    const [first, second] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];
+    let isOver = false;
+    const churn = async (_: unknown, caller: number): Promise<void> => {
+      for (let i = 0; !isOver; i++) await kv.delete([caller, i], LONG_TIMEOUT);
+    };
+    const value = 'x'.repeat(10_000);
+    const burst = (): Promise<unknown> =>
+      Promise.all(Array.from({ length: 3000 }, (_, i) => kv.set(i, value, LONG_TIMEOUT)));
+    await Promise.all([
+      second.node.run(() => Promise.all(Array.from({ length: 8 }, churn))),
+      first.node.run(burst).finally(() => (isOver = true)),
+    ]);
+  }));
+
 test('an operation that times out in the backlog is not applied', () =>
   withCluster(async (cluster) => {
     const [first] = (await cluster.startSettled(1, 2, 3)) as [Quorate, Quorate, Quorate];

@@ -48,7 +48,8 @@ test('a queued update writes nothing if it is aborted, times out or its node sto
   const [quorate] = await start(t, 1);
   await kv.update('key', add);
   const aborting = new AbortController();
-  const before = times(2000, () => kv.update('key', add, LONG_TIMEOUT));
+  // Updates with a signal are not combined, so they form a long queue.
+  const before = times(2000, () => kv.update('key', add, { ...LONG_TIMEOUT, signal: new AbortController().signal }));
   const late = kv.update('key', add, { timeoutMs: 5 }).catch(codeOf);
   const aborted = kv.update('key', add, { signal: aborting.signal }).catch(codeOf);
   const after = kv.update('key', add, LONG_TIMEOUT);

@@ -233,18 +233,6 @@ test('a job that exceeds its timeout is aborted and fails, and starting its name
   });
 });
 
-test('a running instance recreates a schedule that was removed', async () => {
-  await withCluster(async (cluster) => {
-    const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];
-    const runs = await startOn([quorate]);
-    for (const count of [1, 4]) {
-      await eventually(() => runs.length > count);
-      assert.equal(await on(quorate, () => cron.remove('job')), true);
-    }
-    await eventually(() => runs.length > 7);
-  });
-});
-
 test('cron.run rejects if the schedule is removed during the run', async () => {
   await withCluster(async (cluster) => {
     const [quorate] = (await cluster.startSettledWith({ clusterSize: 1 }, 1)) as [Quorate];

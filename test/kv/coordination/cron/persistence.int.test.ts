@@ -1,9 +1,10 @@
 /** The register of a schedule across restarts, resets and corruption. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { bytesOf, termIn } from '../../../../kv/backends/registers.ts';
 import type { ScheduleRecord } from '../../../../kv/coordination/cron/record.ts';
 import { recordKeyOf } from '../../../../kv/coordination/cron/register.ts';
-import { registersAt } from '../../../../kv/coordination/remote-registers.ts';
+import { registersAt } from '../../../../kv/coordination/registers.ts';
 import { cron, type Scheduled, type ScheduledRun } from '../../../../kv/index.ts';
 import { currentScheduler } from '../../../../kv/calls/scheduler.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
@@ -121,7 +122,7 @@ test('a malformed record is logged and replaced, and the schedule continues', ()
     for (const corrupt of CORRUPTIONS) {
       await n1.run(async () => {
         await registersAt(currentScheduler()).change(recordKeyOf('job'), (stored) =>
-          corrupt(stored?.value as ScheduleRecord),
+          bytesOf(corrupt(termIn(stored) as ScheduleRecord)),
         );
         await cron.list();
       });

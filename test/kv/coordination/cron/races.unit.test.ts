@@ -1,6 +1,8 @@
 /** Faults between two steps of a schedule. Most tests try many moments, because the window is short. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { currentScheduler } from '../../../../kv/calls/scheduler.ts';
+import { ScheduleRegister } from '../../../../kv/coordination/cron/register.ts';
 import { cron, type ScheduledRun } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit, type Self } from '../../../../runtime/index.ts';
@@ -31,7 +33,7 @@ test('a schedule continues if the lock is lost while a crashed run is removed', 
     await simulate(SLOW, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const runs: (Self | undefined)[] = [];
-      await n1.run(() => void cron('s', 5000, () => runs.push(currentSelf()) === 1 && never()));
+      await n1.run(() => void cron('s', 5000, () => runs.push(currentSelf()) === 1 && runs[0]?.receive()));
       await cluster.until(() => runs.length > 0);
       await n2.run(() => cron.pause('s').then(() => cron.resume('s')));
       await cluster.advance(200);
@@ -140,3 +142,17 @@ test('cron.run does not warn if another instance continues after one has died', 
       for (const node of [n1, n3]) cluster.crash(node);
     });
 });
+
+test('a read rejects after an abort between two waits, so that cron.run does not loop forever', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const abort = new AbortController();
+      const register = new ScheduleRegister(currentScheduler(), 's', abort.signal);
+      const unwatch = register.watch();
+      assert.equal(await register.read(), null);
+      abort.abort();
+      assert.equal(await register.waitForChange(), true);
+      await assert.rejects(register.read(), { code: 'aborted' });
+      unwatch();
+    }),
+  ));

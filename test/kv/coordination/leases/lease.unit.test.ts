@@ -1,7 +1,7 @@
 /** The life cycle of a node's lease, in simulated time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEASE_PREFIX, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
+import { LEASES, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { Cluster, withLock } from '../../../../kv/index.ts';
 import { countOperations, withWorld, type LeaseWorld } from '../../kit/lease-world.ts';
 
@@ -12,7 +12,7 @@ test('an idle node has no lease and causes no operations', (context) =>
   withWorld({}, async (world) => {
     const taken = countOperations(context);
     const assertIdle = async (): Promise<void> => {
-      assert.equal(await world.countRegisters(2, LEASE_PREFIX), 0);
+      assert.equal(await world.countRegisters(2, LEASES), 0);
       taken();
       await world.advance(120_000);
       assert.deepEqual(taken(), { reads: 0, leaseWrites: 0, otherWrites: 0 });
@@ -20,7 +20,7 @@ test('an idle node has no lease and causes no operations', (context) =>
     await assertIdle();
 
     const holder = await world.hold(1, 'key');
-    assert.equal(await world.countRegisters(2, LEASE_PREFIX), 1);
+    assert.equal(await world.countRegisters(2, LEASES), 1);
     assert.ok(taken().leaseWrites > 0);
     holder.release();
     await world.advance(7000);

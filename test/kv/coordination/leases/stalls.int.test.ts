@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxosRegisters } from '../../../../kv/backends/paxos.ts';
-import { registerKey, type Registers } from '../../../../kv/backends/registers.ts';
+import { bytesOf, registerKey, type Registers } from '../../../../kv/backends/registers.ts';
 import { LEASE_MS_DEFAULT, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { kv, withLock } from '../../../../kv/index.ts';
 import { isSoak, times } from '../../../kit/soak.ts';
@@ -92,7 +92,7 @@ async function survives(count: number, flood: Flood): Promise<boolean> {
 }
 
 const writeRegister: Flood = (world, i) =>
-  world.registers(1).change(registerKey('test', '$test', 'flood', i), () => i, { timeoutMs: 600_000 });
+  world.registers(1).change(registerKey('test', '$test', 'flood', i), () => bytesOf(i), { timeoutMs: 600_000 });
 
 test('renewals continue under a flood of application writes', async () => {
   assert.ok(await survives(6000, (_, i) => kv.set(i, i, { timeoutMs: 600_000 })));

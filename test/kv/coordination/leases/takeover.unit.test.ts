@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LEASE_MS_DEFAULT as T, LEASE_PREFIX } from '../../../../kv/coordination/leases/lease.ts';
-import { lockPrefix } from '../../../../kv/coordination/lock-server/queue.ts';
+import { LEASE_MS_DEFAULT as T, LEASES } from '../../../../kv/coordination/leases/lease.ts';
+import { lockSelector } from '../../../../kv/coordination/lock-server/queue.ts';
 import { Paxtor, withLock, type WithLockOptions } from '../../../../kv/index.ts';
 import { withWorld, type Claim, type LeaseWorld } from '../../kit/lease-world.ts';
 
@@ -72,7 +72,7 @@ test('a lock is granted again at once when its function ends during a graceful s
     const stopped = world.stop(world.site(1));
     assertBetween(await msUntilGranted(world, waiter), 0, IMMEDIATE_MS);
     await world.finish(stopped);
-    assert.equal(await world.countRegisters(2, LEASE_PREFIX), 1);
+    assert.equal(await world.countRegisters(2, LEASES), 1);
   }));
 
 test('after a graceful shutdown, the lock of a process is granted again once the process has had time to stop', () =>
@@ -149,11 +149,11 @@ for (const [ending, end] of Object.entries(ENDINGS)) {
         await self.receive();
       });
       await world.advance(2000);
-      assert.equal(await world.countRegisters(3, lockPrefix()), 21);
+      assert.equal(await world.countRegisters(3, lockSelector()), 21);
       await end(world);
       await world.advance(100_000);
-      assert.equal(await world.countRegisters(3, lockPrefix()), 1);
-      assert.equal(await world.countRegisters(3, LEASE_PREFIX), 1);
+      assert.equal(await world.countRegisters(3, lockSelector()), 1);
+      assert.equal(await world.countRegisters(3, LEASES), 1);
       assert.equal(kept.hold.state, 'held');
     }));
 }

@@ -34,7 +34,7 @@ test('the lease inequality fails for a larger rate error, a later deadline or a 
 test('leaseMs is an integer of at least 250, and 5,000 by default', async () => {
   assert.equal(readLeaseMs('test'), 5000);
   assert.equal(readLeaseMs('test', 250), 250);
-  for (const leaseMs of [249, 0, -1, 1000.5, NaN, Infinity, '5000', null] as number[]) {
+  for (const leaseMs of [249, 0, -1, 1000.5, NaN, Infinity, '5s', null] as number[]) {
     const options = {
       name: 'n1@127.0.0.1',
       cookie: 'secret',

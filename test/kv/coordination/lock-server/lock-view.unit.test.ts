@@ -2,7 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { HintListener, Registers, Versioned } from '../../../../kv/backends/registers.ts';
+import {
+  bytesOf,
+  MISSING,
+  type HintListener,
+  type Registers,
+  type RegisterState,
+} from '../../../../kv/backends/registers.ts';
 import type { LeaseWatcher } from '../../../../kv/coordination/leases/lease-watcher.ts';
 import type { OwnLease } from '../../../../kv/coordination/leases/own-lease.ts';
 import { LockTable } from '../../../../kv/coordination/lock-server/lock-table.ts';
@@ -14,16 +20,19 @@ test('a late read of an empty queue does not report a vacancy after the next hol
   const stopped = new AbortController();
   t.after(() => (stopped.abort(), node.stop()));
   const pid = node.spawn(() => undefined);
-  const heldAt = (version: number): Versioned => ({ version, value: [['lease', 1, pid, 1, false, 0, version, null]] });
-  const replies: ((found: Versioned | null) => void)[] = [];
+  const heldAt = (version: number): RegisterState => ({
+    version,
+    bytes: bytesOf([['lease', 1, pid, 1, false, 0, version, null]]),
+  });
+  const replies: ((found: RegisterState) => void)[] = [];
   let hint: HintListener = () => undefined;
   const registers: Partial<Registers> = {
     read: () => new Promise((resolve) => replies.push(resolve)),
-    onChange: (_prefix, listener) => ((hint = listener), () => undefined),
+    onChange: (_selector, listener) => ((hint = listener), () => undefined),
   };
   const [lease, leases] = [{ current: () => null } as OwnLease, { status: () => 'live' } as unknown as LeaseWatcher];
   const table = new LockTable(registers as Registers, realEnv, lease, leases, stopped.signal);
-  const reply = async (found: Versioned | null): Promise<void> => {
+  const reply = async (found: RegisterState): Promise<void> => {
     while (replies.length === 0) await nextTurn();
     replies.shift()?.(found);
     await nextTurn();
@@ -34,7 +43,7 @@ test('a late read of an empty queue does not report a vacancy after the next hol
   hint(null);
   while (replies.length === 0) await nextTurn();
   hint({ key: 'key', ...heldAt(7) });
-  await reply(null);
+  await reply(MISSING);
   await reply(heldAt(7));
   assert.deepEqual(tokens, [5, 7]);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { KEEP, type Versioned } from '../../../../kv/backends/registers.ts';
+import { KEEP, MISSING, type RegisterState } from '../../../../kv/backends/registers.ts';
 import type { LeaseStatus } from '../../../../kv/coordination/leases/lease-watcher.ts';
 import {
   applyUpdate,
@@ -44,12 +44,12 @@ interface Transition {
   readonly after: readonly QueueEntry[];
   readonly update: QueueUpdate;
   /** The register after the update. */
-  readonly stored: Versioned | null;
+  readonly stored: RegisterState;
   readonly version: number;
 }
 
 function entryOf(lease: string, id: number, more: Partial<QueueEntry> = {}): QueueEntry {
-  return { lease, id, pid: PID, permits: 1, isFenced: false, sinceMs: 0, token: null, data: null, ...more };
+  return { lease, id, pid: PID, permits: 1, isFenced: false, sinceMs: 0, token: null, data: null, stay: null, ...more };
 }
 
 /** Ids increase in the order of the requests, across all leases. */
@@ -70,13 +70,13 @@ function updateOf(
 
 function forAllTransitions(check: (transition: Transition) => void): void {
   const run = (steps: Step[]): void => {
-    let stored: Versioned | null = null;
+    let stored: RegisterState = MISSING;
     for (const [i, step] of steps.entries()) {
       const before = readQueue(stored);
       const version = i + 1;
       const update = updateOf(step, before, version);
-      const value = queueChange(update, false)(stored);
-      if (value !== KEEP) stored = value === null ? null : { value, version };
+      const bytes = queueChange(update, false)(stored);
+      if (bytes !== KEEP) stored = { bytes, version };
       check({ before, after: readQueue(stored), update, stored, version });
     }
   };
@@ -155,7 +155,7 @@ const PROPERTIES: [name: string, check: (transition: Transition) => void, broken
 
 for (const [name, check, broken] of PROPERTIES) {
   test(name, () => {
-    const unchanged = { before: [held, waiting], after: [held, waiting], update: idle, stored: null, version: 2 };
+    const unchanged = { before: [held, waiting], after: [held, waiting], update: idle, stored: MISSING, version: 2 };
     check(unchanged);
     assert.throws(() => check({ ...unchanged, ...broken }), assert.AssertionError);
     forAllTransitions(check);
@@ -170,10 +170,10 @@ test('ifAvailable does not overtake a waiter, although the holders would tolerat
 });
 
 test('an empty queue deletes its register, and mustWrite writes a queue that has not changed', () => {
-  const stored = { value: queueChange(asking('wait'), false)(null), version: 7 };
+  const stored = { bytes: queueChange(asking('wait'), false)(MISSING) as string, version: 7 };
   assert.equal(queueChange(idle, false)(stored), null);
-  assert.equal(queueChange(idle, false)(null), KEEP);
-  assert.equal(queueChange(idle, true)(null), null);
-  const rewritten = { value: queueChange(asking('wait'), true)(stored), version: 8 };
+  assert.equal(queueChange(idle, false)(MISSING), KEEP);
+  assert.equal(queueChange(idle, true)(MISSING), null);
+  const rewritten = { bytes: queueChange(asking('wait'), true)(stored) as string, version: 8 };
   assert.deepEqual(readQueue(rewritten), [entryOf('c', 3, { token: 7 })]);
 });

@@ -105,8 +105,21 @@ test('a function loses the lock if it awaits a reply that its exited process can
     assert.deepEqual(left, { failures: ['lock_lost'], isFree: true });
   }));
 
-test('a function loses the lock if the exit signal normal ends its process during a receive', () =>
+test('a function that continues after its process was ended keeps others out until it is done', () =>
   simulate({ nodes: 1 }, async (cluster) => {
-    const left = await leaveBehind(cluster, (self) => (self.exit(self.pid, 'normal'), never()));
-    assert.deepEqual(left, { failures: ['lock_lost'], isFree: true });
+    const left = await leaveBehind(cluster, (self) => (self.exit(self.pid, 'normal'), sleep(10_000)));
+    assert.deepEqual(left, { failures: ['lock_lost'], isFree: false });
+    await cluster.advance(4000);
+    assert.equal(await isKeyFree(cluster), true);
+  }));
+
+test('a function that calls a server after its process was killed fails, and releases the lock', () =>
+  simulate({ nodes: 1 }, async (cluster) => {
+    const work = async (self: Self): Promise<unknown> => {
+      const server = self.spawn(never);
+      self.exit(self.pid, Exit.kill);
+      await sleep(100);
+      return GenServer.call(server, 1, { self });
+    };
+    assert.deepEqual(await leaveBehind(cluster, work), { failures: ['lock_lost'], isFree: true });
   }));

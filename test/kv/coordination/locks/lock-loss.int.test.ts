@@ -167,7 +167,8 @@ test('a process that has released its lock does not exit when a steal races with
   simulate({ latencyMs: [2, 2] }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const outcomes = new Set<string>();
-    for (let releaseMs = 0; releaseMs < 40; releaseMs++) {
+    // A holder starts to follow its lock after 50 ms, so it hears of the steal no sooner.
+    for (let releaseMs = 0; releaseMs < 80; releaseMs++) {
       let [isHeld, isReleased] = [false, false];
       const ended = n1.run(async (self) => {
         const pid = self.spawn(async () => {
@@ -192,9 +193,9 @@ test('when one of several locks is stolen, all are lost, and the function has ti
   simulate({}, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const lostMs: number[] = [];
-    const work = (holds: readonly Hold[]): Promise<never> => {
+    const work = (holds: readonly Hold[]): Promise<void> => {
       for (const { signal } of holds) signal.addEventListener('abort', () => lostMs.push(Date.now()));
-      return never();
+      return sleep(3000);
     };
     const rejected = n1.run(() => assert.rejects(withLocks(['a', 'b', 'c'], work), { code: 'lock_lost' }));
     await cluster.advance(1000);

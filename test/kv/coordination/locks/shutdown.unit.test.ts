@@ -30,18 +30,14 @@ test('during a shutdown, a function is signaled and may finish, even with anothe
     assert.ok(afterMs >= 1000 && afterMs < 1500, `after ${afterMs} ms`);
   }));
 
-test('a function that does not finish loses its lock, and has time to stop before the next holder starts', () =>
+test('a function that never ends keeps its lock until its OS process is gone', () =>
   simulate({}, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const { hold } = await holding(n1, 'a');
     const next = await request(n2, 'a');
-    const stopped = cluster.stop(n1);
-    await cluster.until(() => hold?.state === 'lost');
-    const lostMs = cluster.now.getTime();
-    await stopped;
-    await cluster.until(() => next.hold !== null);
-    const afterMs = next.grantedMs - lostMs;
-    assert.ok(afterMs >= TIMES.stopMs - 1 && afterMs < TIMES.stopMs + 200, `after ${afterMs} ms`);
+    await cluster.stop(n1);
+    assert.deepEqual([hold?.state, next.hold], ['held', null]);
+    await cluster.until(() => next.hold !== null, { withinMs: 1.1 * TIMES.leaseMs });
   }));
 
 test('the lock of a process is free when its node has stopped', () =>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { QUEUED_MAX } from '../../../../kv/coordination/lock-server/lock-table.ts';
+import { QUEUED_MAX } from '../../../../kv/coordination/lock-server/local-queue.ts';
 import { kv, leader, once, PaxosKV, Paxtor, withLock, withLocks, type Hold } from '../../../../kv/index.ts';
 import type { StoreError } from '../../../../kv/index.ts';
 import { Exit } from '../../../../runtime/index.ts';
@@ -247,4 +247,23 @@ test('invalid arguments are refused', async () => {
     () => Paxtor.query(5 as never),
   ];
   for (const call of calls) await assert.rejects(call, { code: 'invalid_value' });
+});
+
+test('the error for a slip in the arguments says what to write', async () => {
+  type Loose = (...args: unknown[]) => Promise<unknown>;
+  const [lock, campaign] = [withLock, leader.campaign] as unknown as [Loose, Loose];
+  const slips = [
+    [() => lock('x', never, { timeoutMs: 1 }), 'withLock(key, options, fn)'],
+    [() => lock('x'), 'withLock(key, fn)'],
+    [() => lock(never), 'withLock(key, fn)'],
+    [() => lock(undefined, never), 'withLock(key, fn)'],
+    [() => lock(['x', 'y'], 5000, never), 'withLocks([a, b], fn)'],
+    [() => lock('x', { timeout: 1 }, never), 'timeoutMs'],
+    [() => lock('x', { timeoutMs: '1' }, never), 'a number of milliseconds'],
+    [() => campaign('x', never), 'leader.campaign(name, null)'],
+    [() => once('x', {} as never, never as never), 'once(name, fn, options)'],
+  ] as const;
+  for (const [call, remedy] of slips)
+    await assert.rejects(call, ({ code, message }: StoreError) => code === 'invalid_value' && message.includes(remedy));
+  assert.equal(await on(1, () => lock(newKey(), undefined, () => 'ran')), 'ran');
 });

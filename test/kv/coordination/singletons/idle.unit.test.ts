@@ -10,12 +10,11 @@ import { sleep, Where } from './kit.ts';
 
 const IDLE_MS = 600;
 
-/** A counter that keeps sending messages to itself. Those messages do not count as use. */
 class Sleeper extends GenServer<number, Call<'add', number>, 'add', 'tick'> {
   static terminations = 0;
+  static casts = 0;
 
   override init(): InitResult<number> {
-    this.self.send(this.self.pid, 'tick');
     return Next.ok(0);
   }
 
@@ -24,12 +23,12 @@ class Sleeper extends GenServer<number, Call<'add', number>, 'add', 'tick'> {
   }
 
   override handleCast(_message: 'add', count: number): CastResult<number> {
+    Sleeper.casts += 1;
     return Next.noreply(count + 1);
   }
 
   override handleInfo(_message: 'tick', count: number): CastResult<number> {
-    this.self.sendAfter(IDLE_MS / 4, this.self.pid, 'tick');
-    return Next.noreply(count);
+    return Next.noreply(count + 1);
   }
 
   override terminate(): Promise<void> {
@@ -64,6 +63,33 @@ test('calls and casts keep a singleton with idleMs running', () =>
       }
     }),
   ));
+
+test('plain messages keep a singleton with idleMs running', () =>
+  simulate({}, ({ nodes: [n1] }) =>
+    n1.run(async (self) => {
+      const pid = await Paxtor.whereis(name);
+      for (let i = 0; i < 10; i++) {
+        self.send(pid, 'tick');
+        await sleep(0.8 * IDLE_MS);
+      }
+      assert.equal(await Sleeper.call(name, 'add'), 11);
+    }),
+  ));
+
+test('a cast that is sent at any moment of an idle stop is handled once', () =>
+  simulate({ latencyMs: [10, 10] }, async ({ nodes: [n1] }) => {
+    const remote = Paxtor.name('remote', Sleeper, { idleMs: IDLE_MS, placement: () => 'n2@127.0.0.1' });
+    const [casts, terminations] = [Sleeper.casts, Sleeper.terminations];
+    for (let i = 0; i < 40; i++)
+      await n1.run(async () => {
+        await Sleeper.call(remote, 'add');
+        await sleep(IDLE_MS - 40 + 5 * i);
+        Sleeper.cast(remote, 'add');
+      });
+    await n1.run(() => Sleeper.call(remote, 'add'));
+    assert.equal(Sleeper.casts - casts, 40);
+    assert.ok(Sleeper.terminations > terminations);
+  }));
 
 test('a call that arrives during terminate reaches the next instance', () =>
   simulate({}, async (cluster) => {

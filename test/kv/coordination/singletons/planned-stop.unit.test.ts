@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Paxtor } from '../../../../kv/index.ts';
+import { kv, Paxtor, withLock } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import type { Pid } from '../../../../runtime/index.ts';
 import { Agent, GenServer, Next, Supervisor } from '../../../../supervisors/index.ts';
-import type { Call, CallResult, InitResult, ViaName } from '../../../../supervisors/index.ts';
+import type { Call, CallResult, CastResult, InitResult, ViaName } from '../../../../supervisors/index.ts';
 import { times } from '../../../kit/soak.ts';
-import { never, nodeOf, recordLog, sleep, Where } from './kit.ts';
+import { nodeOf, recordLog, sleep, Where } from './kit.ts';
 
 interface Entry {
   readonly line: string;
@@ -23,7 +23,7 @@ const LONG_TIMEOUT = { timeoutMs: 60_000 };
 let written: string[] = [];
 let current: AbortSignal | undefined;
 
-class Diary extends GenServer<null, Call<Entry, Pid>> {
+class Diary extends GenServer<null, Call<Entry, Pid>, Entry> {
   override init(): InitResult<null> {
     assert.notEqual(current?.aborted, false, 'Two instances run at once.');
     current = this.self.signal;
@@ -34,6 +34,11 @@ class Diary extends GenServer<null, Call<Entry, Pid>> {
     written.push(line);
     await sleep(workMs);
     return Next.reply(this.self.pid, null);
+  }
+
+  override async handleCast(entry: Entry): Promise<CastResult<null>> {
+    await this.handleCall(entry);
+    return Next.noreply(null);
   }
 }
 
@@ -129,12 +134,80 @@ for (const [when, start] of Object.entries(DEPARTURES)) {
     }));
 }
 
+for (const [when, start] of Object.entries(DEPARTURES)) {
+  test(`when ${when}, every cast is handled once and in order`, () =>
+    withDiary(times(3), async (cluster) => {
+      const leave = await start(cluster);
+      const lines = Array.from({ length: 400 }, (_, i) => String(i));
+      const writing = cluster.node('n2').run(async () => {
+        for (const line of lines) {
+          Diary.cast(diary, { line, workMs: line === '0' ? 2500 : 0 });
+          await sleep(line < '2' ? 1 : 10);
+        }
+      });
+      await cluster.until(() => written.length === 1);
+      await Promise.all([writing, leave()]);
+      await cluster.advance(5000);
+      assert.deepEqual(written, lines);
+    }));
+
+  test(`when ${when}, the next instance waits for a handler that outlasts the shutdown time`, () =>
+    withDiary(1, async (cluster) => {
+      const leave = await start(cluster);
+      const log = recordLog(cluster);
+      const n2 = cluster.node('n2');
+      await n2.run(() => ['slow', 'lost'].forEach((line) => Diary.cast(diary, { line, workMs: 60_000 })));
+      await cluster.until(() => written.length === 1);
+      // `cluster.stop` would also end the OS process, and the handler with it.
+      const [n1] = cluster.nodes;
+      const left = (when === 'its node stops' ? n1.run(() => void n1.quorate.stop()) : leave()).catch(() => undefined);
+      await cluster.advance(40_000);
+      await assert.rejects(
+        n2.run(() => Diary.call(diary, { line: 'early', workMs: 0 })),
+        { code: 'timeout' },
+      );
+      await cluster.advance(20_000);
+      await Promise.all([left, n2.run(() => Diary.call(diary, { line: 'next', workMs: 0 }))]);
+      assert.deepEqual(written, ['slow', 'next']);
+      assert.equal(log.all('singleton_cast_lost').length, 1);
+    }));
+}
+
+const LAST_STEPS: Record<string, () => Promise<unknown>> = {
+  'waits for a reply': () => Diary.call(diary, { line: 'other', workMs: 30_000 }, LONG_TIMEOUT),
+  'later calls a server': () => sleep(1000).then(() => Diary.call(diary, { line: 'other', workMs: 0 })),
+  'later writes a key': () => sleep(1000).then(() => kv.set('key', 1)),
+  'later takes a lock': () => sleep(1000).then(() => withLock('key', () => undefined)),
+  'is writing keys': async () => {
+    for (let i = 0; i < 200; i++) await kv.set('key', i);
+  },
+};
+
+for (const [what, step] of Object.entries(LAST_STEPS))
+  test(`a singleton starts again after it was killed in a handler that ${what}`, () =>
+    withDiary(1, ({ nodes: [n1] }) =>
+      n1.run(async () => {
+        class Busy extends Where {
+          override handleCast(): Promise<CastResult<null>> {
+            return step().then(() => Next.noreply(null));
+          }
+        }
+        const name = Paxtor.name('busy', Busy.childSpec(undefined, { shutdown: 100 }), {
+          classId: what,
+          placement: 'local',
+        });
+        const first = await Paxtor.whereis(name);
+        GenServer.cast(first as Pid, null);
+        assert.ok(!first.equals(await Paxtor.move(name)));
+      }),
+    ));
+
 test('a call that outlasts the shutdown time is killed and not repeated, but the waiting calls succeed', () =>
   withDiary(1, async (cluster) => {
     const [n1, n2] = cluster.nodes;
     const log = recordLog(cluster);
     await n1.run(() => Paxtor.whereis(diary));
-    const slow = n2.run(() => Diary.call(diary, { line: 'slow', workMs: 30_000 }, LONG_TIMEOUT));
+    const slow = n2.run(() => Diary.call(diary, { line: 'slow', workMs: 8000 }, LONG_TIMEOUT));
     await cluster.until(() => written.length === 1);
     const waiting = n2.run(() => Diary.call(diary, { line: 'waiting', workMs: 1 }, LONG_TIMEOUT));
     await Promise.all([assert.rejects(slow, { code: 'exit' }), waiting, cluster.stop(n1)]);
@@ -142,9 +215,9 @@ test('a call that outlasts the shutdown time is killed and not repeated, but the
     assert.equal(log.all('singleton_killed').length, 1);
   }));
 
-class Unending extends Where {
+class SlowToEnd extends Where {
   override terminate(): Promise<void> {
-    return never();
+    return sleep(4000);
   }
 }
 
@@ -154,15 +227,15 @@ const ENDINGS: Record<string, (cluster: TestCluster, name: ViaName) => Promise<u
 };
 
 for (const [when, end] of Object.entries(ENDINGS)) {
-  test(`a singleton whose terminate hangs when it ${when} is killed, and starts again`, () =>
+  test(`a singleton whose terminate is too slow when it ${when} is killed, and starts again`, () =>
     simulate({}, async (cluster) => {
       const log = recordLog(cluster);
-      const name = Paxtor.name('unending', Unending.childSpec(undefined, { shutdown: 100 }), { idleMs: 2000 });
-      const call = (): Promise<Pid> => cluster.nodes[0].run(() => Unending.call(name, null));
+      const name = Paxtor.name('slow', SlowToEnd.childSpec(undefined, { shutdown: 100 }), { idleMs: 2000 });
+      const call = (): Promise<Pid> => cluster.nodes[0].run(() => SlowToEnd.call(name, null));
       const first = await call();
       await end(cluster, name);
       assert.ok(!first.equals(await call()));
-      assert.equal(log.all('singleton_killed', { key: '"unending"' }).length, 1);
+      assert.equal(log.all('singleton_killed', { key: '"slow"' }).length, 1);
     }));
 }
 

@@ -1,4 +1,4 @@
-/** Singletons move to a node that has joined, at a bounded rate, and otherwise stay where they are. */
+/** Balanced singletons move to a node that has joined, at a bounded rate, and otherwise stay where they are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NAMES_SERVER } from '../../../../kv/coordination/singletons/messages.ts';
@@ -10,6 +10,8 @@ import { recordLog, sleep, Where } from './kit.ts';
 
 /** The time after which a node that has joined has received the first singletons. */
 const SETTLED_MS = 45_000;
+
+const BALANCED = { placement: 'balanced' } as const;
 
 class Other extends Where {}
 
@@ -26,7 +28,7 @@ class Slow extends GenServer<null, Call<number, Pid>> {
 }
 
 /** Calls `count` singletons from n1, one at a time. */
-function callAll(cluster: TestCluster, count: number, options: SingletonOptions = {}): Promise<Pid[]> {
+function callAll(cluster: TestCluster, count: number, options: SingletonOptions = BALANCED): Promise<Pid[]> {
   return cluster.nodes[0].run(async () => {
     const pids = [];
     for (let key = 0; key < count; key++) pids.push(await Where.call(Paxtor.name(key, Where, options), null));
@@ -85,6 +87,8 @@ test('a node receives nothing during its first 30 s, and then at most 25 singlet
 
 test('an imbalance in a stable cluster moves nothing', () =>
   simulate({}, async (cluster) => {
+    // A node counts as new until its first offer, and this placement asks all nodes.
+    await cluster.nodes[0].run(() => Paxtor.whereis(Paxtor.name('first', Where, { placement: 'hash' })));
     const before = await callAll(cluster, 24);
     const { node } = cluster.nodes[2].quorate;
     for (const pid of before) if (pid.node === node.name) await cluster.nodes[2].run(() => Where.stop(pid));
@@ -94,6 +98,7 @@ test('an imbalance in a stable cluster moves nothing', () =>
   }));
 
 for (const [what, options] of Object.entries<SingletonOptions>({
+  'the default options': {},
   "placement: 'local'": { placement: 'local' },
   "placement: 'hash'": { placement: 'hash' },
   'a placement function': { placement: () => 'n2@127.0.0.1' },
@@ -108,7 +113,8 @@ for (const [what, options] of Object.entries<SingletonOptions>({
 
 test('the only singleton of its class stays while others leave its node', () =>
   simulate({}, async (cluster) => {
-    const callLone = (): Promise<Pid> => cluster.nodes[0].run(() => Other.call(Paxtor.name('lone', Other), null));
+    const callLone = (): Promise<Pid> =>
+      cluster.nodes[0].run(() => Other.call(Paxtor.name('lone', Other, BALANCED), null));
     const lone = await withoutN3(cluster, async () => (await callAll(cluster, 12), callLone()));
     await cluster.advance(SETTLED_MS);
     assert.notEqual(countsOf(await callAll(cluster, 12))[2], 0);
@@ -120,7 +126,9 @@ test('a singleton is not moved during a call', () =>
     const callSlow = (ms: number): Promise<Pid[]> =>
       cluster.nodes[0].run(
         () =>
-          Promise.all([0, 1, 2, 3, 4, 5].map((key) => Slow.call(Paxtor.name(key, Slow), ms, { timeoutMs: 60_000 }))),
+          Promise.all(
+            [0, 1, 2, 3, 4, 5].map((key) => Slow.call(Paxtor.name(key, Slow, BALANCED), ms, { timeoutMs: 60_000 })),
+          ),
         { withinMs: 60_000 },
       );
     const before = await withoutN3(cluster, () => callSlow(0));

@@ -4,13 +4,11 @@ import { test, type TestContext } from 'node:test';
 import { withLock } from '../../../../kv/index.ts';
 import { Journal, PROGRAM } from '../../../deployments/journal.ts';
 import { NamespaceNetwork, skipWithoutNamespaces } from '../../../faults/namespaces.ts';
-import { testProgram } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
 import { startHolder } from '../../kit/holder.ts';
-import type { CallReport } from '../../kit/caller-program.ts';
 import { startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres() || skipWithoutNamespaces();
@@ -33,43 +31,21 @@ async function startTwo(t: TestContext, more: Readonly<Record<string, string>>):
   return [journal, first, start(2)];
 }
 
-test('without listen everything works except calls to another machine, which fail at once', { skip }, async (t) => {
+test('without listen, an instance on another machine calls the singleton through the relay', { skip }, async (t) => {
   const [journal, first, second] = await startTwo(t, {});
-  const of = (kind: 'error' | 'increment'): unknown[] =>
-    journal.entries(kind).flatMap(({ osPid, value }) => (osPid === second.child.pid ? value : []));
-  await until(() => of('error').length >= 3 && of('increment').length >= 3);
-  assert.deepEqual(new Set(of('error')), new Set(['noconnection']));
+  await journal.untilWorking([first.child.pid, second.child.pid]);
+  assert.deepEqual(new Set(journal.entries('answer').map(({ value }) => value)), new Set([first.child.pid]));
+  assert.deepEqual(journal.entries('error'), []);
   for (const { value } of journal.entries('ready')) assert.match(String(value), /@127\.0\.0\.1$/);
 
-  // The namespaces share their OS process IDs, as two machines may appear to. Without a connection between the nodes, a
-  // missing OS process therefore does not prove that the holder is dead.
+  // The namespaces share their OS process IDs, as two machines may appear to. Without a direct link between the nodes,
+  // a missing OS process therefore does not prove that the holder is dead.
   const killedMs = Date.now();
   first.kill();
   await journal.untilWorking([second.child.pid]);
-  const takeover = journal.entries('answer').find(({ osPid }) => osPid === second.child.pid);
+  const takeover = journal.entries('answer').find(({ value }) => value === second.child.pid);
   assert.ok((takeover?.atMs ?? 0) - killedMs > 5000, 'the singleton must wait for the lease');
   journal.assertCorrect(1);
-});
-
-test('without listen, calls to an actor or a singleton on another machine say why they fail', { skip }, async (t) => {
-  const [server, network] = [await PostgresServer.start(t), await NamespaceNetwork.open([1, 2])];
-  t.after(() => network.close());
-  const callFrom = async (host: number): Promise<CallReport[]> => {
-    const { execPath = '', execArgv = [] } = network.placeOf(host);
-    const args = [...execArgv, testProgram('kv/kit/caller-program.js')];
-    const program = startProgram(t, execPath, args, { QUORATE_POSTGRES: server.socketUrl });
-    const [, json = ''] = await program.printed(/^calls (.*)\n/m);
-    return JSON.parse(json) as CallReport[];
-  };
-  const errorsOf = (calls: CallReport[]): unknown[] => calls.map(({ error }) => error);
-  assert.deepEqual(errorsOf(await callFrom(1)), [null, null]);
-  const calls = await callFrom(2);
-  // The messages of both conditions name the option `listen`.
-  assert.deepEqual(errorsOf(calls), [
-    { code: 'noconnection', condition: 'actor_not_linked', outcome: 'not-applied' },
-    { code: 'noconnection', condition: 'singleton_not_linked', outcome: 'not-applied' },
-  ]);
-  for (const { tookMs } of calls) assert.ok(tookMs < 3000, `a call failed only after ${tookMs} ms`);
 });
 
 test(

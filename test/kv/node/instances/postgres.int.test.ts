@@ -1,28 +1,17 @@
 /** Nodes in Postgres mode on a real server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { kv, POSTGRES_SCHEMA, startQuorate, withLock, type Hold } from '../../../../kv/index.ts';
+import { kv, POSTGRES_SCHEMA, startQuorate } from '../../../../kv/index.ts';
 import { Link } from '../../../faults/link.ts';
 import { hasReason } from '../../../kit/log.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
-import { describeExternalStore, startInstances, type Instance } from './store.ts';
+import { describeExternalStore, hold, startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres();
 const server = skip === false ? await PostgresServer.start(WHOLE_FILE) : (null as never);
-
-/** Acquires a lock and keeps it until it is lost or the node stops. Resolves when the lock is held. */
-function hold(on: Instance): Promise<Hold> {
-  return new Promise((resolve) => {
-    const keep = (lock: Hold): Promise<unknown> => (
-      resolve(lock),
-      new Promise((end) => lock.signal.addEventListener('abort', end))
-    );
-    on(() => withLock('lock', keep)).catch(() => undefined);
-  });
-}
 
 if (skip === false) describeExternalStore('Postgres mode', { postgres: server.url });
 
@@ -41,10 +30,11 @@ test('locks survive a restart of the database, and requests wait for the restart
   await own.resume();
   assert.equal(await written, 2);
   assert.equal(lock.signal.aborted, false);
-  assert.deepEqual(
-    a.log.entries.map(({ code }) => code),
-    ['node_started', 'backend_unavailable', 'backend_available'],
-  );
+  // The connections recover one by one.
+  await until(() => a.log.has('backend_available') && a.log.has('backend_recovered'));
+  const codes = a.log.entries.map(({ code }) => code);
+  assert.deepEqual(codes.slice(0, 3), ['postgres_schema', 'node_started', 'backend_unavailable']);
+  assert.deepEqual(codes.slice(3).toSorted(), ['backend_available', 'backend_recovered']);
 });
 
 test(
@@ -84,8 +74,9 @@ test('a user who may not create tables can use the tables that a migration creat
   await server.query('CREATE SCHEMA migrated; CREATE USER app; ALTER USER app SET search_path = migrated');
   await server.query(`SET search_path = migrated; ${POSTGRES_SCHEMA} GRANT USAGE ON SCHEMA migrated TO app;
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA migrated TO app;
+    GRANT USAGE ON SEQUENCE quorate_versions TO app;
     ALTER USER app SET default_transaction_isolation = serializable`);
-  const all = await startInstances(t, 2, { postgres: server.url.replace('test@', 'app@') });
+  const all = await startInstances(t, 2, { postgres: `${server.url.replace('test@', 'app@')}?schema=migrated` });
   await Promise.all(all.flatMap((on) => [1, 2, 3].map(() => on(() => kv.update<number>('n', (n) => (n ?? 0) + 1)))));
   assert.equal(await all[0]?.(() => kv.get('n')), 6);
   assert.deepEqual(

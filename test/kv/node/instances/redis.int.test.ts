@@ -80,3 +80,19 @@ test('a burst of large values is sent a few at a time, so that lease renewals ar
     assert.ok(fields.filter((field) => field.includes('large')).length < keys.length);
   }
 });
+
+test('a new instance does not share a lock that restored servers have forgotten', { skip }, async (t) => {
+  const servers = await startServers(t);
+  const options = { redis: urlsOf(servers), namespace: 'restored', leaseMs: 4000 };
+  const [a] = (await startInstances(t, 1, options)) as [Instance];
+  const backups = servers.map((server) => server.backUp());
+  await a(() => withLock('lock', () => undefined));
+  await a.quorate.stop();
+  await Promise.all(servers.map((server) => server.kill()));
+  const killedMs = performance.now();
+  for (const restore of backups) restore();
+  await Promise.all(servers.map((server) => server.begin()));
+  // A holder that cannot reach the servers may run until one lease after its last renewal.
+  const [b] = (await startInstances(t, 1, options)) as [Instance];
+  assert.ok((await b(() => withLock('lock', () => performance.now()))) >= killedMs + options.leaseMs);
+});

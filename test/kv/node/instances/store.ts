@@ -1,7 +1,7 @@
 /** The public API on an external backend. Postgres and Redis both run these checks with `describeExternalStore`. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { describe, it, type TestContext } from 'node:test';
+import { describe, it, mock, type TestContext } from 'node:test';
 import {
   Bucket,
   Cluster,
@@ -18,7 +18,8 @@ import {
   type WatchEvent,
 } from '../../../../kv/index.ts';
 import { externalStores, type ExternalStore } from '../../../../kv/node/instances/store.ts';
-import { bucketPrefix } from '../../../../kv/backends/buckets/stored-cell.ts';
+import { bucketSortPrefix } from '../../../../kv/backends/register-order.ts';
+import { rangeOfPrefix } from '../../../../kv/order.ts';
 import { CLUSTER } from '../../../../kv/servers/casts.ts';
 import { Exit, tuple, type Pid } from '../../../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../../../supervisors/index.ts';
@@ -45,6 +46,17 @@ export async function startInstances(t: TestContext, count: number, options: Quo
     return Object.assign(<T>(fn: () => T | Promise<T>) => quorate.node.run(fn), { quorate, log });
   };
   return Promise.all(Array.from({ length: count }, start));
+}
+
+/** Acquires a lock and keeps it until it is lost or the node stops. Resolves when the lock is held. */
+export function hold(on: Instance): Promise<Hold> {
+  return new Promise((resolve) => {
+    const keep = (lock: Hold): Promise<unknown> => (
+      resolve(lock),
+      new Promise((end) => lock.signal.addEventListener('abort', end))
+    );
+    on(() => withLock('lock', keep)).catch(() => undefined);
+  });
 }
 
 class Idle extends GenServer<null> {
@@ -93,7 +105,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await a(() => Promise.all([...names, 'jo', 'other', ['job:'], tuple('job:', 1)].map((key) => kv.set(key, 1))));
     await a(() => Promise.all([kv.set('job:expired', 1, { ttlMs: 1 }), kv.delete('job:0')]));
     await until(async () => (await b(() => PaxosKV.keys({ prefix: 'job:' }))).length === 599);
-    assert.deepEqual((await b(() => PaxosKV.keys({ prefix: 'job:' }))).sort(), names.slice(1).sort());
+    assert.deepEqual(await b(() => PaxosKV.keys({ prefix: 'job:' })), names.slice(1).sort());
     assert.deepEqual(await b(() => PaxosKV.keys({ prefix: tuple('job:') })), [tuple('job:', 1)]);
     assert.equal((await b(() => PaxosKV.keys())).length, 603);
   },
@@ -153,13 +165,67 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   async 'lifetimes that the backend cannot enforce are rejected'(a, b) {
-    await a(() => kv.set('other', 1));
-    for (const options of [{ pid: idle(b) }, { node: b.quorate.node.name }, { key: 'other' }])
+    for (const options of [{ pid: idle(b) }, { node: b.quorate.node.name }])
       await assert.rejects(
         a(() => kv.set('key', 1, options)),
         { code: 'invalid_value', outcome: 'not-applied' },
       );
     assert.equal(await a(() => kv.get('key')), null);
+  },
+
+  async 'a key lives as long as the key that it is bound to, however that one is overwritten'(a, b) {
+    const events: string[] = [];
+    await a(async () => {
+      await kv.set('parent', 1);
+      await kv.set('parent', 2);
+      await kv.set('child', 1, { key: 'parent' });
+      await PaxosKV.put('grandchild', 1, { key: 'child' });
+      await kv.set('left', 1);
+      await kv.set('right', 1, { key: 'left' });
+      await kv.touch('left', { key: 'right' });
+    });
+    const values = (): Promise<unknown[]> =>
+      b(() => Promise.all(['child', 'grandchild', 'left', 'right'].map((key) => kv.get(key))));
+    const watching = b(async () => {
+      for await (const { kind } of kv.watch('grandchild')) if (events.push(kind) === 2) break;
+    });
+    await until(() => events.length === 1);
+    await b(() => kv.set('parent', 3));
+    await b(() => kv.set('parent', 4, { ttlMs: 600_000 }));
+    assert.deepEqual(await values(), [1, 1, 1, 1]);
+
+    await a(async () => {
+      await kv.delete('parent');
+      await kv.set('parent', 5);
+      await kv.delete('left');
+    });
+    await watching;
+    assert.deepEqual(
+      [events, await values()],
+      [
+        ['value', 'erased'],
+        [null, null, null, null],
+      ],
+    );
+  },
+
+  async 'an instance with a wrong clock expires no key early, and keeps none for too long'(a, b) {
+    const { env } = b.quorate.node.scheduler;
+    const withClockAhead = async (ms: number, work: () => Promise<unknown>): Promise<void> => {
+      const { mock: wrong } = mock.method(env, 'systemTime', () => Date.now() + ms);
+      await b(work).finally(() => wrong.restore());
+    };
+    await a(() => kv.set('read', 1, { ttlMs: 600_000 }));
+    await b(() => kv.get('read'));
+    // The leases of these nodes would end with such a jump, but keys with a TTL need none.
+    await withClockAhead(3_600_000, () => kv.get('read'));
+    await withClockAhead(-3_600_000, () => kv.set('written', 1, { ttlMs: 600_000 }));
+    assert.deepEqual(await a(() => Promise.all([kv.get('read'), kv.get('written')])), [1, 1]);
+    await withClockAhead(3_600_000, () => kv.set('written', 1, { ttlMs: 100 }));
+    await withClockAhead(-3_600_000, () => kv.set('read', 1, { until: Date.now() + 100 }));
+    await until(async () =>
+      (await a(() => Promise.all([kv.get('read'), kv.get('written')]))).every((one) => one === null),
+    );
   },
 
   async 'the sweep removes expired keys and tombstones that no request touches'(a) {
@@ -171,7 +237,9 @@ const CHECKS: Readonly<Record<string, Check>> = {
         kv.set('expired', 1, { bucket: 'Swept', ttlMs: 100 }),
       ]);
       const { backend } = externalStores.get(a.quorate.node.scheduler) as ExternalStore;
-      await until(async () => (await backend.page(bucketPrefix('Swept'), '')).registers.length === 1);
+      await until(
+        async () => (await backend.page(rangeOfPrefix(bucketSortPrefix('Swept')), 10)).registers.length === 1,
+      );
       assert.equal(await kv.get('kept', { bucket: 'Swept' }), 1);
     });
   },
@@ -244,7 +312,13 @@ const CHECKS: Readonly<Record<string, Check>> = {
     await until(() => a.quorate.node.nodes().includes(b.quorate.node.name));
     await until(async () => (await a(() => Cluster.status())).nonVoters.length === 2);
     assert.deepEqual(await a.quorate.ready(), { role: 'non-voter' });
-    assert.deepEqual(a.quorate.health(), { live: true, started: true, ready: true, waits: [] });
+    assert.deepEqual(a.quorate.health(), {
+      live: true,
+      started: true,
+      ready: true,
+      waits: [],
+      links: a.quorate.health().links,
+    });
     assert.match(await a.quorate.metricsText(), /^quorate_quorum 1$/m);
     await assert.rejects(
       a(() => Cluster.resizeCluster(5)),

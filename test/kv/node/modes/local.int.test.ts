@@ -1,11 +1,13 @@
 /** Several nodes of local mode in one OS process. test/deployments/ has the tests with separate processes. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import {
+  Actor,
+  actors,
   kv,
   once,
   startQuorate,
@@ -16,7 +18,7 @@ import {
 } from '../../../../kv/index.ts';
 import { addressInName } from '../../../../runtime/dist/port-names.ts';
 import { realEnv } from '../../../../runtime/env.ts';
-import { DataDirectory } from '../../../../kv/storage/data-directory.ts';
+import { DataDirectory, inspectDataDirectory } from '../../../../kv/storage/data-directory.ts';
 import { lockDirectory } from '../../../../kv/storage/directory-lock.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { hasReason, LogRecorder } from '../../../kit/log.ts';
@@ -162,6 +164,45 @@ test('an application on a copy of the directory never joins the original', async
   assert.equal(await get(production, 'a'), 'original');
   assert.deepEqual(production.node.nodes(), []);
   original.assertQuiet();
+});
+
+class Account extends Actor {
+  state = { balance: 0 };
+
+  add(amount: number): number {
+    return (this.state.balance += amount);
+  }
+}
+
+for (const options of [{}, { cookie: 'set by the application' }]) {
+  test(`a copy has its own actors and ephemeral keys, with ${JSON.stringify(options)}`, async (t) => {
+    const [original, copy] = [new Application(t), new Application(t)];
+    const add = ({ node }: Quorate, amount: number): Promise<number> =>
+      node.run(() => actors('account', Account).get('anna').add(amount));
+    // The copy waits until the lease of the original has expired.
+    const production = await original.start({ ...options, leaseMs: 2000 });
+    await add(production, 100);
+    await production.node.run(() => kv.set('online', true, { node: production.node.name }));
+    execFileSync('cp', ['-a', `${original.dataDir}/.`, copy.dataDir]);
+    assert.equal((await inspectDataDirectory(copy.dataDir))?.isRelocated, true);
+    assert.equal((await inspectDataDirectory(original.dataDir))?.isRelocated, false);
+    const [voter, standby] = [await copy.start(options), await copy.start(options)];
+    assert.deepEqual([await add(standby, -30), await add(voter, -30)], [70, 40]);
+    await until(async () => (await get(voter, 'online')) === null);
+    assert.deepEqual([await add(production, 0), await get(production, 'online')], [100, true]);
+    assert.deepEqual(production.node.nodes(), []);
+  });
+}
+
+test('a directory that is reached by a link, or has been moved, is the same store', async (t) => {
+  const application = new Application(t);
+  const [link, moved] = [join(temporaryDirectory(), 'link'), join(temporaryDirectory(), 'moved')];
+  symlinkSync(application.dataDir, link);
+  const nodes = [await application.start(), await application.start({ dataDir: link })];
+  for (const node of nodes) await node.node.run(() => kv.update<number>('count', (count) => (count ?? 0) + 1));
+  for (const node of nodes.reverse()) await node.stop();
+  renameSync(application.dataDir, moved);
+  assert.equal(await get(await application.start({ dataDir: moved }), 'count'), 2);
 });
 
 test('after the directory is removed, the running nodes stop serving and leave its path to new nodes', async (t) => {

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { startQuorate, type Quorate } from '../../../../kv/index.ts';
 import { planPeers } from '../../../../kv/node/modes/peers.ts';
+import { findSurroundings } from '../../../../kv/node/modes/surroundings.ts';
 import { Journal, PROGRAM } from '../../../deployments/journal.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { badarg } from '../../../kit/errors.ts';
@@ -60,7 +61,7 @@ test('a node that loses the race for an entry skips the other entries that are t
     await once(server, 'listening');
   };
   const peers = [first, second, third].map((port) => `127.0.0.1:${port}`);
-  const plan = await planPeers({ peers, cookie: 'secret', dataDir: temporaryDirectory() });
+  const plan = await planPeers({ peers, cookie: 'secret', dataDir: temporaryDirectory() }, findSurroundings({}));
   await occupy(first);
   await occupy(second);
   assert.equal((await plan.ifTaken?.())?.node.name, `quorate-${third}@127.0.0.1`);

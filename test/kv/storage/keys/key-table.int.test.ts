@@ -1,7 +1,8 @@
 /** Tests that a key table behaves like a Map, whether its entries are cached or packed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { gatherKeysPage } from '../../../../kv/bucket/listing-pages.ts';
+import { pageOf } from '../../../../kv/bucket/listing-pages.ts';
+import { ALL_KEYS, sortKeyOf } from '../../../../kv/order.ts';
 import { ZERO } from '../../../../kv/paxos/ballot.ts';
 import { EMPTY, makeCell, TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import { isSettled, PlainEntries, type Entries } from '../../../../kv/paxos/entries.ts';
@@ -10,10 +11,11 @@ import { readEntries } from '../../../../kv/storage/entry-fields.ts';
 import { fieldsOf, readAll } from '../../../../kv/storage/fields.ts';
 import type { Cursor } from '../../../../kv/storage/keys/block.ts';
 import { KeyTable } from '../../../../kv/storage/keys/key-table.ts';
-import { positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/shards.ts';
+import { hashOf, positionOf, SHARDS, writeEntryAt } from '../../../../kv/storage/keys/shards.ts';
+import { textHashOf } from '../../../../kv/storage/keys/text-map.ts';
+import { PROBE_KEY } from '../../../../kv/storage/storable.ts';
 import { Random } from '../../../../kv/tools/testing/random.ts';
 import { canonicalKey } from '../../../../runtime/codec/canonical.ts';
-import { realEnv } from '../../../../runtime/env.ts';
 import { retainedHeap } from '../../../kit/heap.ts';
 
 function entryOf(random: Random, round: number): Entry {
@@ -39,26 +41,59 @@ function entryOf(random: Random, round: number): Entry {
 const sorted = (entries: Iterable<readonly [Key, Entry]>): unknown[] =>
   [...entries].sort(([a], [b]) => (a < b ? -1 : 1));
 
-test('large entries are listed a few at a time', () => {
+function indexedTable(keys: readonly Key[]): KeyTable {
   const table = new KeyTable();
-  for (let i = 0; i < 200; i++) table.set('x'.repeat(100_000 + i), entryOf(new Random(1), 1));
-  const { length } = [...table.from(0, 2000)];
+  for (const key of keys) table.set(key, entryOf(new Random(1), 1));
+  Array.from(table.buildIndex());
+  return table;
+}
+
+const listedKeys = (table: KeyTable): Key[] => Array.from(table.inOrder(''), ([, key]) => key);
+
+test('large keys are listed a few at a time', () => {
+  const table = indexedTable(Array.from({ length: 50 }, (_, i) => canonicalKey('x'.repeat(100_000 + i))));
+  const { length } = pageOf(table, ALL_KEYS, 1000).entries;
   assert.ok(length > 0 && length < 20, `expected 1 to 19 entries at once, not ${length}`);
 });
 
-test('a listing returns each remaining key once, even if the table changes between its time slices', async () => {
-  const [table, random] = [new KeyTable(), new Random(1)];
-  for (let i = 0; i < 3000; i++) table.set(`stays ${i}`, entryOf(random, 1));
-  let turns = 0;
-  const yieldTurn = (then: () => void): void => {
-    turns += 1;
-    for (let i = 0; i < 3000; i++) table.set(`${i % 2 === 0 ? 'stays' : turns} ${i}`, entryOf(random, turns + 1));
-    then();
+test('keys with the same shard and hash are each listed in their place, and the probe key is not listed', () => {
+  const seen = new Map<number, Key>();
+  for (let i = 0; ; i++) {
+    const key = canonicalKey((Math.imul(i, 0x9e3779b1) >>> 0).toString(36));
+    if (hashOf(key) % SHARDS !== 0) continue;
+    const other = seen.get(textHashOf(key));
+    seen.set(textHashOf(key), key);
+    if (other === undefined) continue;
+    const pair = [key, other].sort((a, b) => (sortKeyOf(a) < sortKeyOf(b) ? -1 : 1));
+    return assert.deepEqual(listedKeys(indexedTable([PROBE_KEY, key, other])), pair);
+  }
+});
+
+test('the index matches a sorted Map if the table changes while it is built, and if a build is abandoned', () => {
+  const [table, random, model] = [new KeyTable(), new Random(1), new Map<Key, Entry>()];
+  const change = (round: number): void => {
+    const n = random.below(12_000);
+    const key = canonicalKey(n % 2 === 0 ? `k${n}` : ['k', n]);
+    const entry = entryOf(random, round);
+    if (random.chance(0.4)) return assert.equal(table.delete(key), model.delete(key));
+    table.set(key, entry);
+    model.set(key, entry);
   };
-  const { next, entries } = await gatherKeysPage(table.from(0, Infinity), { ...realEnv, yieldTurn });
-  const stayed = entries.map(([key]) => key).filter((key) => key.startsWith('stays'));
-  assert.deepEqual([next, stayed.length, new Set(stayed).size], [SHARDS, 3000, 3000]);
-  assert.ok(turns >= 6, `the number of turns is below the minimum: ${turns}`);
+  let round = 0;
+  while (round < 20_000) change(++round);
+  while (!table.isIndexed)
+    for (const _ of table.buildIndex()) {
+      change(++round);
+      if (random.chance(0.001)) break;
+    }
+  for (let checks = 0; checks < 3; checks++) {
+    const expected = Array.from(model, ([key, { acceptedAt }]) => [sortKeyOf(key), key, acceptedAt] as const);
+    assert.deepEqual(
+      Array.from(table.inOrder(''), ([sortKey, key, { acceptedAt }]) => [sortKey, key, acceptedAt]),
+      expected.sort(([a], [b]) => (a < b ? -1 : 1)),
+    );
+    for (let i = 0; i < 3000; i++) change(++round);
+  }
 });
 
 const unsettledOf = (entries: Entries): unknown[] => sorted({ [Symbol.iterator]: () => entries.unsettled() });

@@ -93,8 +93,11 @@ test('a watch misses none of many concurrent changes from all nodes', async () =
     const all = [...nodes.map((node) => watchOn(node, 'count')), watchOn(nodes[0], { prefix: 'co' })];
     await kv.update<number>('count', add);
     for (const watching of all) assert.deepEqual(await nextSummary(watching), ['count', 1]);
+    // Updates with a signal are not combined.
     const changes = Array.from({ length: 45 }, (_, i) =>
-      (nodes[i % 3] as Quorate).node.run(() => kv.update<number>('count', add)),
+      (nodes[i % 3] as Quorate).node.run(() =>
+        kv.update<number>('count', add, { signal: new AbortController().signal }),
+      ),
     );
     await Promise.allSettled(changes);
     const last = await PaxosKV.get<number>('count');

@@ -127,16 +127,32 @@ test('a restore derives the wake-ups of actors from their timers', async (contex
   await target.run(`for await (const { hasRung } of alarms.watch('anna')) if (hasRung) break;`);
 });
 
-test('a backup fails if no node runs a bucket, unless that bucket may be skipped', async (context) => {
+test('a backup of a busy actor has the rows of its state, and its waiting messages', async (context) => {
+  const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
+  const file = join(source.machine.directory, 'backup');
+  const register = `globalThis.books = actors('book', class extends Actor {
+    state = { edition: 0 };
+    pages = this.storage('pages');
+    print() { this.state.edition += 1; for (let i = 0; i < 50; i++) this.pages.set(i, [this.state.edition, 'x'.repeat(500)]); }
+    async check() { return (await this.pages.list()).filter(({ value }) => value[0] === this.state.edition).length; }
+  });`;
+  await source.run(`${register}
+    await actors('letter', class extends Actor { read() {} }, { host: false }).send('anna').read();
+    await books.get('a').print();
+    void (async () => { for (;;) await books.get('a').print(); })();`);
+  await succeed(source, 'backup', file);
+  await succeed(target, 'restore', file);
+  assert.equal(await target.run(`${register} return books.get('a').check();`), 50);
+  await target.run(`await new Promise((read) => actors('letter', class extends Actor { read() { read(); } }));`);
+});
+
+test('a backup has the keys of a bucket that no node runs, unless that bucket is skipped', async (context) => {
   const cluster = await startCluster(context);
   const file = join(cluster.machine.directory, 'backup');
-  await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' });`);
-  await succeed(cluster, 'backup', file);
-  const complete = readFileSync(file);
-  await cluster.run(`await Supervisor.stop('Orders')`);
-  assert.equal((await cluster.machine.run(['backup', file])).status, EXIT_CODES.refused.code);
-  assert.deepEqual(readFileSync(file), complete);
-  assert.deepEqual((await succeed(cluster, 'backup', file, '--skip-stopped'))['stoppedBuckets'], ['Orders']);
+  await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' }); await Supervisor.stop('Orders')`);
+  assert.equal((await succeed(cluster, 'backup', file))['saved'], 1);
+  const { saved, stoppedBuckets } = await succeed(cluster, 'backup', file, '--skip-stopped');
+  assert.deepEqual([saved, stoppedBuckets], [0, ['Orders']]);
 });
 
 test('a backup during writes contains every write that was acknowledged before it began', async (context) => {
@@ -189,8 +205,13 @@ test('an interrupted restore can be run again, and an interrupted backup leaves 
     process.kill(${restore.child.pid}, 'SIGINT');`);
   assert.equal((await restore.ended).status, EXIT_CODES.interrupted.code);
   assert.equal(await run(`await kv.set(0, 'newer'); return kv.get(14999)`), null);
+  await until(async () => (await run('return quorate.health().ready')) === false, 'the node not to be ready');
+  assert.match((await machine.run(['status'])).stdout, /only a part of a backup/);
+  assert.equal((await machine.run(['backup', other])).status, EXIT_CODES.refused.code);
   await assertRefused(cluster, other, /another backup/);
-  const { restored, expired, conflicting } = await succeed(cluster, 'restore', file);
+  const { status, stdout } = await machine.run(['restore', file, '--json']);
+  assert.equal(status, EXIT_CODES.refused.code);
+  const { restored, expired, conflicting } = JSON.parse(stdout) as Record<string, number>;
   assert.deepEqual({ restored, expired, conflicting }, { restored: 14_998, expired: 1, conflicting: 1 });
   assert.deepEqual(await run(`return [await kv.get(0), (await keys()).length]`), ['newer', 14_999]);
 

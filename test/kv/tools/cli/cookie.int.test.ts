@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { givenCookie } from '../../../../kv/tools/cli/cookie.ts';
 import { CommandError } from '../../../../kv/tools/cli/exit-codes.ts';
-import { withEnvironment } from '../../../../kv/node/settings.ts';
+import { readSettings } from '../../../../kv/node/settings.ts';
 import { badarg } from '../../../kit/errors.ts';
 
 const NOT_GIVEN = { cookie: undefined, cookieFile: undefined };
@@ -50,13 +50,13 @@ test('a cookie file that is missing or writable by other users is rejected', (t)
 test('the CLI accepts the same cookie files as the library, including files with two lines', (t) => {
   const file = join(createDirectory(t), 'secret');
   writeFileSync(file, 'first\nsecond\n', { mode: 0o600 });
-  const { cookie } = withEnvironment({}, { QUORATE_COOKIE_FILE: file });
+  const { cookie } = readSettings({}, { QUORATE_COOKIE_FILE: file }).options;
   assert.equal(givenCookie({ cookie: undefined, cookieFile: file }, {}), cookie);
   assert.equal(givenCookie(NOT_GIVEN, { QUORATE_COOKIE_FILE: file }), cookie);
   writeFileSync(file, Buffer.alloc(32));
   refuses(() => givenCookie({ cookie: undefined, cookieFile: file }, {}), /secret is empty/);
   assert.throws(
-    () => withEnvironment({}, { QUORATE_COOKIE_FILE: file }),
+    () => readSettings({}, { QUORATE_COOKIE_FILE: file }),
     badarg({ condition: 'variable_file_unusable', why: /is empty/ }),
   );
 });

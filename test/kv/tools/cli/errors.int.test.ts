@@ -199,11 +199,8 @@ test('ignored variables are reported, and invalid variables are usage errors', a
   assertFailure(await inShell(machine, missing), 'usage', /cert/);
 });
 
-test('a command does not look for a local cluster if the environment selects Postgres or Redis', async (context) => {
+test('a node that the arguments name takes precedence over the store in the environment', async (context) => {
   const machine = await Machine.create(context);
-  const lock = 'QUORATE_POSTGRES=postgres://db/app QUORATE lock job -- true';
-  assertFailure(await inShell(machine, lock), 'usage', /QUORATE_POSTGRES/);
-  assertFailure(await inShell(machine, 'QUORATE_REDIS=redis://a QUORATE status'), 'usage', /QUORATE_REDIS/);
   const named = 'QUORATE_REDIS=redis://a QUORATE status --name n1@127.0.0.1 --cookie c';
   assertFailure(await inShell(machine, named), 'unreachable', /n1@127/);
 });

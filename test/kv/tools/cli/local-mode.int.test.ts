@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import type { ClusterStatus } from '../../../../kv/index.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/tools/dashboard/api-types.ts';
+import type { ClusterResponse, ListedKey, Paged } from '../../../../kv/tools/dashboard/api-types.ts';
 import { temporaryDirectory } from '../../../kit/directories.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { startProgram } from '../../../kit/programs.ts';
@@ -54,7 +54,7 @@ test('commands find the application in its directory, and the dashboard follows 
   const second = machine.start([], script);
   const [, newName] = await second.until(/running as (\S+)\n/);
   await until(async () => (await read<ClusterResponse>('cluster')).seenFrom === newName);
-  assert.equal((await read<KeysResponse>('keys')).total, 1);
+  assert.equal((await read<Paged<ListedKey>>('keys')).shown.length, 1);
 
   second.kill('SIGKILL');
   await second.ended;

@@ -29,12 +29,6 @@ const { machine: shared } = await startMachine(WHOLE_FILE);
 const lockShell = (machine: Machine, code: string, ...options: string[]): RunningCommand =>
   machine.start(['lock', 'job', ...options, '--', 'sh', '-c', code]);
 
-/**
- * `quorate lock` tells its watchdog about the command just after the command has started, and a kill in between is a
- * known issue (docs/guarantees.md). Running another command takes far longer than that step.
- */
-const untilGuarded = (): Promise<unknown> => shared.run(['locks']);
-
 test('the command gets the standard streams and the token, and its exit code is passed on', async () => {
   const run = (args: readonly string[], input = ''): ReturnType<Machine['run']> =>
     shared.run(['lock', 'job', ...LONG_LEASE, '--', ...args], input);
@@ -45,7 +39,13 @@ test('the command gets the standard streams and the token, and its exit code is 
   assert.equal((await run(['sh', '-c', 'kill -KILL $$'])).status, 128 + 9);
   assert.equal((await run(['there-is-no-such-program'])).status, 127);
   assert.equal((await run([shared.directory])).status, 126);
-  assert.equal((await run([`${process.execPath}/x`])).status, 126);
+});
+
+test('the command gets its arguments and all variables unchanged', async () => {
+  const code = `console.log(process.env["log.level"], process.argv[1])`;
+  const lock = `'${process.execPath}' '${COMMAND}' lock job ${LONG_LEASE.join(' ')}`;
+  const line = `env 'log.level=a b' ${lock} -- '${process.execPath}' -e '${code}' '$HOME; *'`;
+  assert.equal((await shared.startShell(line).ended).stdout, 'a b $HOME; *\n');
 });
 
 test('a short command releases its lease when it exits', async (context) => {
@@ -97,7 +97,6 @@ test('killing quorate kills its command, and the next command gets the lock when
   const first = lockShell(shared, 'sleep 1000 & echo "$$ $!"; wait');
   const [, ...pids] = await first.until(/(\d+) (\d+)/);
   const second = lockShell(shared, 'echo second');
-  await untilGuarded();
   const killedMs = performance.now();
   first.child.kill('SIGKILL');
   await second.until(/second/);
@@ -116,7 +115,6 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const)
     async () => {
       const first = lockShell(shared, `timeout 30 sh -c 'echo "child $$"; exec sleep 30'; true`);
       const [, child] = await first.until(/child (\d+)/);
-      await untilGuarded();
       first.child.kill(signal);
       await lockShell(shared, 'echo second').until(/second/);
       assert.equal(isAlive(child), false);

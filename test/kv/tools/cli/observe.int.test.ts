@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import type { ClusterResponse, KeysResponse } from '../../../../kv/tools/dashboard/api-types.ts';
+import type { ClusterResponse } from '../../../../kv/tools/dashboard/api-types.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { Machine } from './machine.ts';
 
@@ -20,7 +20,7 @@ test('observe shows the running nodes but not itself, exits with 0 on SIGINT, an
     [nodes.map((one) => [one.node, one.failure]), seenFrom, status?.hasQuorum],
     [[['n1@127.0.0.1', null]], 'n1@127.0.0.1', true],
   );
-  assert.deepEqual(await read<KeysResponse>('keys'), { bucket: 'PaxosKV', problem: null, total: 0, shown: [] });
+  assert.deepEqual(await read('keys'), { shown: [], next: null });
   const second = await machine.run(['observe', '--serve', String(port)]);
   assert.deepEqual([second.status, second.stderr.includes(`:${port}`)], [EXIT_CODES.portInUse.code, true]);
   observing.child.kill('SIGINT');

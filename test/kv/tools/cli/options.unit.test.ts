@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
-import { OPTIONS, parseCommand } from '../../../../kv/tools/cli/options.ts';
+import { OPTIONS } from '../../../../kv/tools/cli/option-table.ts';
+import { parseCommand } from '../../../../kv/tools/cli/options.ts';
 import { usage } from '../../../../kv/tools/cli/usage.ts';
 
 test('the default command is tour', () => {
@@ -48,6 +49,10 @@ test('lock takes a name, its options, and a command with options of its own', ()
     cookie: undefined,
     cookieFile: undefined,
     dataDir: undefined,
+    isLocal: false,
+    postgres: undefined,
+    redis: undefined,
+    namespace: undefined,
   };
   const command = { command: 'lock', ...asked, key: 'job', isShared: false, ifAvailable: false };
   assert.deepEqual(parseCommand(['lock', 'job', '--', 'ls', '--help', '--', '-l']), {

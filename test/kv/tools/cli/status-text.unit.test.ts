@@ -36,8 +36,8 @@ test('a cluster with a member that does not vote is not healthy', () => {
 });
 
 test('a bucket that some voters do not run is a warning, and a stopped bucket is not', () => {
-  assert.match(lastLine(withBucket(['n2', 'n3'])), /^warning: .*jobs.* n1\.$/);
-  assert.match(lastLine(withBucket(['n2'])), /^warning: .*jobs.* n1, n3\.$/);
+  assert.match(lastLine(withBucket(['n2', 'n3'])), /^warning: .*jobs.* n1\. Start it there\.$/);
+  assert.match(lastLine(withBucket(['n2'])), /^warning: .*jobs.* n1, n3\. Start it there\.$/);
   assert.equal(lastLine(withBucket([])), 'healthy');
 });
 

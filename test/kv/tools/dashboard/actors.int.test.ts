@@ -3,14 +3,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors, type Quorate } from '../../../../kv/index.ts';
 import type {
-  ActorsResponse,
+  ListedActor,
   ObservedActor,
+  Paged,
   ProcessesResponse,
   TreesResponse,
 } from '../../../../kv/tools/dashboard/api-types.ts';
+import { keyId } from '../../../../kv/tools/dashboard/key-ids.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startInstances } from '../../node/instances/store.ts';
 import { eventually, LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
+
+type ActorsResponse = Paged<ListedActor>;
 
 class Note extends Actor {
   state = { text: '' };
@@ -34,26 +38,21 @@ async function openDashboard(quorate: Quorate): Promise<<T>(path: string) => Pro
 
 async function checkListing(quorate: Quorate): Promise<void> {
   const ask = await openDashboard(quorate);
-  const long = 'x'.repeat(5000);
+  const long = 'x'.repeat(50_000);
   const { node } = await quorate.node.run(async () => {
     await drafts.get('long').write(long);
     await notes.get('anna').write('hello');
     await notes.get('anna').expire(3_600_000);
     return notes.pid('anna');
   });
-  await eventually(async () => (await ask<ActorsResponse>('actors')).shown[0]?.node === null);
-  const { shown, partialTypes } = await ask<ActorsResponse>('actors');
-  assert.deepEqual(
-    shown.map((one) => [one.type, one.key, one.node, one.state, one.timers.shown.map(({ name }) => name)]),
-    [
-      ['draft', 'long', null, null, []],
-      ['note', 'anna', node, '{ text: "hello" }', ['expiry']],
-    ],
-  );
-  assert.deepEqual(partialTypes, []);
-  const detail = await ask<ObservedActor>('actor?type=draft&key=long');
-  assert.ok(detail.state?.startsWith('{ text: "xxx') === true && detail.stateBytes > long.length);
-  assert.equal(await ask('actor?type=note&key=nobody'), null);
+  const first = async (type: string) => (await ask<ActorsResponse>(`actors?type=${type}`)).shown[0];
+  await eventually(async () => (await first('draft'))?.node === null);
+  assert.match((await first('draft'))?.state ?? '', /^\{ text: 'x+…$/);
+  const anna = { type: 'note', id: keyId('anna'), key: 'anna', node, state: "{ text: 'hello' }", timers: 1 };
+  assert.deepEqual(await first('note'), anna);
+  const detail = await ask<ObservedActor>(`actor?type=draft&id=${keyId('long')}`);
+  assert.ok(detail.state?.fullText.includes(long));
+  assert.equal((await ask<ObservedActor>(`actor?type=note&id=${keyId('nobody')}`)).exists, false);
 }
 
 test('the dashboard lists active and inactive actors, and sends a large state only on request', () =>
@@ -65,23 +64,24 @@ test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres(
   await Promise.all([first?.quorate.stop(), second?.quorate.stop()]);
 });
 
-test('the dashboard samples a large set of actors, finds the others by key, and shows activations below their host', () =>
+test('the dashboard pages through a large set of actors, finds one by key, and shows activations below their host', () =>
   withCluster(async (cluster) => {
     const quorate = await cluster.start(1, { ...LONG_LEASE, clusterSize: 1 });
     const ask = await openDashboard(quorate);
     const keys = Array.from({ length: 1050 }, (_, i) => `key-${i}.`);
     await quorate.ready();
     await quorate.node.run(() => Promise.all(keys.map((key) => notes.get(key).write(key))));
-    const { total, shown, partialTypes } = await ask<ActorsResponse>('actors');
-    assert.deepEqual([total, shown.length, partialTypes], [1000, 200, ['note']]);
-    // Each search matches a tenth of the sample, which fits into one answer.
-    const sampled = new Set<string>();
-    for (let digit = 0; digit < 10; digit++)
-      for (const { key } of (await ask<ActorsResponse>(`actors?find=${digit}.`)).shown) sampled.add(key);
-    const other = keys.find((key) => !sampled.has(key));
+    const listed: string[] = [];
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const page: ActorsResponse = await ask(`actors?type=note&cursor=${cursor}`);
+      listed.push(...page.shown.map(({ key }) => key));
+      cursor = page.next;
+    }
+    assert.deepEqual(listed, keys.toSorted());
+    const { shown } = await ask<ActorsResponse>('actors?type=note&find=Y-999');
     assert.deepEqual(
-      (await ask<ActorsResponse>(`actors?find=${other}`)).shown.map(({ state }) => state),
-      [`{ text: "${other}" }`],
+      shown.map(({ state }) => state),
+      ["{ text: 'key-999.' }"],
     );
 
     const { nodes } = await ask<TreesResponse>('trees');

@@ -9,7 +9,7 @@ function status(states: readonly MemberState[], more: Partial<StoreStatus> = {})
   const connected = states.filter((state) => state !== 'missing').length;
   const quorum = Math.floor(states.length / 2) + 1;
   return {
-    backend: null,
+    mode: 'paxos',
     cluster: 'c',
     hasQuorum: connected >= quorum,
     connected,

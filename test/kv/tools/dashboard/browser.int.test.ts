@@ -1,17 +1,11 @@
 /** The dashboard in a real browser, on a real cluster. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import type { BrowserContext, Page } from 'playwright-core';
 import type { ClusterResponse } from '../../../../kv/tools/dashboard/api-types.ts';
 import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
-import { temporaryDirectory } from '../../../kit/directories.ts';
-import { freePort } from '../../../kit/ports.ts';
-import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
-import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
-import { ClusterProgram, NodeProgram } from '../../kit/cluster-program.ts';
-import { enlarged, VIEWS } from './kit.ts';
+import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
+import { enlarged, isWide, VIEWS, watch } from './kit.ts';
 
 type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop'>;
 
@@ -27,24 +21,6 @@ async function openShop(test: TestContext): Promise<{ readonly nodes: readonly S
   await Promise.all(nodes.map((node, i) => node.ask('shop', i + 1)));
   return { nodes, url };
 }
-
-/** Collects the browser's errors, and its requests to other origins. */
-function watch(context: BrowserContext, url: string): string[] {
-  const complaints: string[] = [];
-  context.on('console', (line) => {
-    // A request may fail while a node is killed or the page is closed.
-    const isOfNetwork = /Failed to load resource|net::ERR/.test(line.text());
-    if (line.type() === 'error' && !isOfNetwork) complaints.push(line.text());
-  });
-  context.on('weberror', (error) => complaints.push(String(error.error().stack)));
-  context.on('request', (request) => {
-    if (!request.url().startsWith(url) && !request.url().startsWith('data:')) complaints.push(request.url());
-  });
-  return complaints;
-}
-
-const isWide = (page: Page): Promise<boolean> =>
-  page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');
 
 test('the dashboard works in a browser on a three-node cluster', { skip }, async (t) => {
   const { nodes, url } = await openShop(t);
@@ -106,8 +82,8 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
     await page.locator('#find-all').fill('bert');
     await page.locator('.found').getByRole('link', { name: 'cart bert' }).click();
     const card = page.getByRole('region', { name: 'cart("bert")' });
-    await card.getByText('{ items: ["tea"] }').waitFor();
-    await card.getByText(/^clear\(\) in /).waitFor();
+    await card.getByText("items: [ 'tea' ]").waitFor();
+    await card.getByRole('region', { name: 'Timers' }).getByText('clear()').waitFor();
   });
 
   await t.test('a schedule can be run from the dashboard, and a crash appears in the supervision tree', async () => {
@@ -115,11 +91,14 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
     await page.getByText('has not run yet').waitFor();
     const report = page.locator('.schedules tr', { hasText: 'report' });
     await report.getByRole('button', { name: 'Run now' }).click();
+    await page.getByRole('button', { name: 'Confirm run now' }).click();
+    await page.getByText(/^report has succeeded on/).waitFor();
+    await page.keyboard.press('Escape');
     await report.locator('.past .done').first().waitFor();
     await nodes[1]?.ask('crash');
     await page.evaluate("location.hash = 'supervision'");
     await page.getByText(/exited once, \d+ s ago/).waitFor();
-    await page.locator('.crashes').getByText('connect ECONNREFUSED').waitFor();
+    await page.locator('.crashes summary').getByText('connect ECONNREFUSED').waitFor();
   });
 
   await t.test('the dashboard shows the loss of a node, and keeps its data when its own node is lost', async () => {
@@ -132,7 +111,7 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
     await page.keyboard.press('3');
     await page.locator('main').getByText('invoices').waitFor();
     await nodes[0]?.kill();
-    await page.getByText('The node that serves the dashboard does not respond').waitFor();
+    await page.locator('.lost').getByText('The node that serves the dashboard does not respond').waitFor();
     await page.locator('main').getByText('invoices').waitFor();
   });
   assert.deepEqual(complaints, []);
@@ -156,7 +135,8 @@ test(
     await page.locator('.schedules .name a').first().click();
     await page.getByRole('columnheader', { name: 'Outcome' }).waitFor();
     for (const node of nodes.slice(1)) await node.kill();
-    await page.getByText('The store is unavailable').waitFor();
+    await page.getByText('This data is stale').waitFor();
+    await page.locator('.top').getByText('no quorum').waitFor();
     assert.equal((await page.locator('nav [aria-current]').innerText()).trim(), 'Schedules');
   },
 );
@@ -182,60 +162,3 @@ test('fifty nodes with long names fit the screen', { skip }, async (t) => {
   }
   assert.deepEqual(complaints, []);
 });
-
-interface Mode {
-  readonly skip?: string | false;
-  /** The status in the dashboard's header. */
-  readonly header: string;
-  /** Prepares the mode, and returns the options of two instances. */
-  readonly options: (t: TestContext, directory: string) => Promise<readonly object[]>;
-}
-
-const twice = (options: object): object[] => [options, options];
-
-const MODES: Readonly<Record<string, Mode>> = {
-  local: { header: 'quorum, 1 of 1', options: async (_t, dataDir) => twice({ local: true, dataDir }) },
-  peers: {
-    header: 'quorum, 2 of 2',
-    async options(_t, directory) {
-      const peers = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
-      return ['a', 'b'].map((name) => ({ peers, clusterSize: 2, cookie: 'secret', dataDir: join(directory, name) }));
-    },
-  },
-  Postgres: {
-    skip: skipWithoutPostgres(),
-    header: 'postgres connected',
-    options: async (t) => twice({ postgres: (await PostgresServer.start(t)).url }),
-  },
-  Redis: {
-    skip: skipWithoutRedis(),
-    header: 'redis connected',
-    options: async (t) => twice({ redis: urlsOf(await startServers(t)) }),
-  },
-};
-
-for (const [name, mode] of Object.entries(MODES))
-  test(`every view shows its data in ${name} mode`, { skip: skip || (mode.skip ?? false) }, async (t) => {
-    const nodes: Shop[] = [];
-    t.after(() => Promise.all(nodes.map((node) => node.kill())));
-    for (const options of await mode.options(t, temporaryDirectory())) {
-      nodes.push(new NodeProgram({ threads: 0, logger: false, ...LONG_LEASE, ...options }, { program }));
-      await nodes.at(-1)?.started();
-    }
-    await Promise.all(nodes.map((node, i) => node.ask('shop', i + 1)));
-    const url = (await nodes[1]?.ask('observe', {})) as string;
-    const context = await startBrowser(t);
-    const complaints = watch(context, url);
-    const page = await context.newPage();
-    await page.goto(url);
-    await page.locator('.top').getByText(mode.header, { exact: true }).waitFor();
-    await page.getByRole('region', { name: 'Nodes' }).locator('tbody tr').nth(1).waitFor();
-    for (const { view, shows } of VIEWS) {
-      await page.evaluate(`location.hash = '${view}'`);
-      for (const text of shows) await page.locator('main').getByText(text).first().waitFor();
-    }
-    await page.evaluate("location.hash = 'store'");
-    await page.getByRole('link', { name: 'offer/today' }).click();
-    for (const text of ['"2 for 1"', 'Expires in']) await page.locator('main').getByText(text).waitFor();
-    assert.deepEqual(complaints, []);
-  });

@@ -1,4 +1,5 @@
-/** The expected content of each view, and a fake cluster that is larger than a test can start. */
+/** The expected content of each view, checks of a browser, and a fake cluster that is larger than a test can start. */
+import type { BrowserContext, Page } from 'playwright-core';
 import type { ClusterResponse, ObservedNode } from '../../../../kv/tools/dashboard/api-types.ts';
 
 interface Shown {
@@ -10,9 +11,9 @@ interface Shown {
 
 export const VIEWS: readonly Shown[] = [
   { view: 'cluster', title: 'Cluster', shows: ['Recent events', 'Throughput', 'p99 latency'] },
-  { view: 'store', title: 'Store', shows: ['PaxosKV', 'session/anna'] },
+  { view: 'store', title: 'Store', shows: ['PaxosKV', 'offer/today'] },
   { view: 'locks', title: 'Locks', shows: ['invoices', 'migrate/2026'] },
-  { view: 'actors', title: 'Actors', shows: ['anna', 'abandon'] },
+  { view: 'actors', title: 'Actors', shows: ['anna', 'Runs per second'] },
   { view: 'singletons', title: 'Singletons', shows: ['room/lobby', 'dispatcher', 'the last deploy'] },
   { view: 'schedules', title: 'Schedules', shows: ['charge cards', 'every day at 06:00 Europe/Berlin'] },
   { view: 'supervision', title: 'Supervision', shows: ['billing', 'and 57 more'] },
@@ -47,3 +48,22 @@ export function enlarged(answer: ClusterResponse, members: number, nonVoters: nu
     nodes: names.map((node) => ({ ...first, node, report: { ...report, node, peers: peersOf(node) } })),
   };
 }
+
+/** Collects the browser's errors, and its requests to other origins. */
+export function watch(context: BrowserContext, url: string): string[] {
+  const complaints: string[] = [];
+  context.on('console', (line) => {
+    // A request may fail while a node is killed or the page is closed.
+    const isOfNetwork = /Failed to load resource|net::ERR/.test(line.text());
+    if (line.type() === 'error' && !isOfNetwork) complaints.push(line.text());
+  });
+  context.on('weberror', (error) => complaints.push(String(error.error().stack)));
+  context.on('request', (request) => {
+    if (!request.url().startsWith(new URL(url).origin) && !request.url().startsWith('data:'))
+      complaints.push(request.url());
+  });
+  return complaints;
+}
+
+export const isWide = (page: Page): Promise<boolean> =>
+  page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterResponse, NodeEvent, NodeReport, ObservedNode } from '../../../../kv/tools/dashboard/api-types.ts';
 import { QueryCache } from '../../../../kv/tools/dashboard/query-cache.ts';
+import { searchPage, type Source } from '../../../../kv/tools/dashboard/search.ts';
 import { sizeOf } from '../../../../kv/tools/dashboard/size-of.ts';
 import { bytes, count, duration, millis, shortNames, when } from '../../../../kv/tools/dashboard/page/format.ts';
 import { History, quantile } from '../../../../kv/tools/dashboard/page/history.ts';
@@ -66,7 +67,13 @@ test('a quantile is interpolated between the bounds of the histogram', () => {
 function answer(nowAtMs: number, counts: number, busyMs: number): ClusterResponse {
   const operations = [{ kind: 'put', count: counts, failed: 0, totalMs: 0, durations: [counts] }];
   const threads = [{ thread: 0, processes: 1, heapUsedBytes: 5, busyMs, loopDelayMs: 1 }];
-  const report = { nowAtMs, threads, peers: [], buckets: [{ bucket: 'b', operations }] } as unknown as NodeReport;
+  const report = {
+    nowAtMs,
+    threads,
+    peers: [],
+    actorTypes: [],
+    buckets: [{ bucket: 'b', operations }],
+  } as unknown as NodeReport;
   const nodes = [{ node: 'n1', report, failure: null, reportedAtMs: nowAtMs }];
   return { nowAtMs, nodes, boundsMs: [1] } as unknown as ClusterResponse;
 }
@@ -90,7 +97,7 @@ test('rates are computed from counters, and a restart of a node does not make th
 });
 
 function line(kind: NodeEvent['kind'], subject: string, atMs: number, text = ''): NodeEvent {
-  const blank = { isError: true, stack: [], supervisor: null, child: null, durationMs: null };
+  const blank = { isError: true, times: 1, stack: [], causes: [], supervisor: null, child: null, durationMs: null };
   return { ...blank, kind, subject, atMs, text, number: atMs };
 }
 
@@ -168,6 +175,30 @@ test('concurrent callers share one query, and a failed query is not cached', asy
   assert.equal(await cache.get('a', query), 1);
   await assert.rejects(cache.get('c', () => Promise.reject(new Error('no'))));
   assert.equal(await cache.get('c', query), 3);
+});
+
+test('a search finds a prefix among a million keys at once, and every other match exactly once', async () => {
+  let reads = 0;
+  const among = (count: number): Source<null> =>
+    async function* ({ prefix = '', after }) {
+      const first = typeof after === 'string' ? Number(after) + 1 : Number(prefix.padEnd(6, '0'));
+      for (let i = first; i < count && String(i).padStart(6, '0').startsWith(prefix); i++, reads++)
+        yield [String(i).padStart(6, '0'), null];
+    };
+  const { shown, next } = await searchPage({ find: '987654', cursor: '' }, among(1_000_000));
+  assert.deepEqual([shown, next !== null, reads < 6000], [[['987654', null]], true, true]);
+
+  const found: unknown[] = [];
+  for (let cursor: string | null = ''; cursor !== null;) {
+    const page: Awaited<ReturnType<typeof searchPage>> = await searchPage({ find: '011', cursor }, among(12_000));
+    found.push(...page.shown.map(([key]) => key));
+    cursor = page.next;
+  }
+  const all = Array.from({ length: 12_000 }, (_, i) => String(i).padStart(6, '0'));
+  assert.deepEqual(
+    found.toSorted(),
+    all.filter((key) => key.includes('011')),
+  );
 });
 
 test('objects in a cycle are counted once', () => {

@@ -8,12 +8,14 @@ import { cron, leader, PaxosKV, Paxtor, withLock, type DashboardOptions, type Qu
 import type {
   ClusterResponse,
   KeyResponse,
-  KeysResponse,
+  ListedKey,
+  Paged,
   ProcessesResponse,
   TreesResponse,
   CoordinationResponse,
 } from '../../../../kv/tools/dashboard/api-types.ts';
 import { Collector } from '../../../../kv/tools/dashboard/collector.ts';
+import { keyId } from '../../../../kv/tools/dashboard/key-ids.ts';
 import { EventLog } from '../../../../kv/tools/dashboard/event-log.ts';
 import { REPORTER } from '../../../../kv/tools/dashboard/reporter.ts';
 import { sizeOf } from '../../../../kv/tools/dashboard/size-of.ts';
@@ -25,6 +27,7 @@ import { callServer } from '../../../../supervisors/server/call.ts';
 import { retainedHeap } from '../../../kit/heap.ts';
 import { eventually, LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
 
+type KeysResponse = Paged<ListedKey>;
 type Ask = <T>(path: string) => Promise<T>;
 
 const reading =
@@ -71,12 +74,12 @@ test('the dashboard reports all nodes, and marks a node that is down', () =>
   }));
 
 test('long keys are listed in a few bytes each', () =>
-  withDashboard(async ([first], ask) => {
+  withDashboard(async ([first], ask, url) => {
     for (const end of 'ab') await first?.node.run(() => PaxosKV.put('x'.repeat(100_000) + end, 1));
     const { shown } = await ask<KeysResponse>('keys');
     assert.ok(JSON.stringify(shown).length < 1000);
     assert.equal(new Set(shown.map(({ id }) => id)).size, 2);
-    assert.match((await ask<KeyResponse>(`key?id=${shown[0]?.id}`)).problem ?? '', /more than 4096 bytes/);
+    assert.match(await (await fetch(`${url}data/key?id=${shown[0]?.id}`)).text(), /more than 4096 bytes/);
   }));
 
 test('the dashboard lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
@@ -85,11 +88,15 @@ test('the dashboard lists keys with their lifetimes and replicas, locks, electio
     await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
     for (let i = 0; i < 210; i++) await node.run(() => PaxosKV.put(`other ${i}`, i));
     const found = await ask<KeysResponse>('keys?find=BASKET');
-    assert.deepEqual([found.total, found.shown[0]?.name], [1, '["basket", 7]']);
-    const all = await ask<KeysResponse>('keys');
-    assert.deepEqual([all.total, all.shown.length], [211, 200]);
+    assert.deepEqual([found.next, found.shown.map(({ name }) => name)], [null, ['["basket", 7]']]);
+    const pages = [await ask<KeysResponse>('keys')];
+    for (let next; (next = pages.at(-1)?.next);) pages.push(await ask<KeysResponse>(`keys?cursor=${next}`));
+    assert.deepEqual(
+      pages.map(({ shown }) => shown.length),
+      [100, 100, 11],
+    );
     const key = await ask<KeyResponse>(`key?id=${found.shown[0]?.id}`);
-    assert.deepEqual([key.value, key.until], ['{ apples: 2 }', [{ kind: 'node', what: 'n1@127.0.0.1' }]]);
+    assert.deepEqual([key.value?.fullText, key.until], ['{\n  apples: 2\n}', [{ kind: 'node', what: 'n1@127.0.0.1' }]]);
     assert.ok(
       key.members.length === 3 && key.members.every(({ state }) => state === 'committed' || state === 'accepted'),
     );
@@ -168,7 +175,7 @@ test('the dashboard shows supervision trees, crashes, processes by memory and th
 
 test('the dashboard stops processes, releases locks and runs schedules only if actions are enabled', async () => {
   await withDashboard(async (_nodes, _ask, url) => {
-    assert.equal((await post(url, { kind: 'run', name: 'job' })).status, 403);
+    assert.equal((await post(url, { kind: 'run', id: keyId('job') })).status, 403);
   });
   await withDashboard(
     async ([first], ask, url) => {
@@ -177,13 +184,16 @@ test('the dashboard stops processes, releases locks and runs schedules only if a
         ((await (await post(url, action)).json()) as { ok: boolean }).ok;
       let runs = 0;
       await node.run(() => void cron('job', '0 6 1 1 *', () => void (runs += 1)));
-      await eventually(async () => (await act({ kind: 'run', name: 'job' })) === true && runs > 0);
-      assert.equal(await act({ kind: 'run', name: 'no such job' }), false);
+      await eventually(async () => (await act({ kind: 'run', id: keyId('job') })) === true && runs > 0);
+      assert.equal(await act({ kind: 'run', id: keyId('no such job') }), false);
       const lost = node.run(() => withLock('stuck', () => new Promise(() => undefined)));
       lost.catch(() => undefined);
-      let id: string | undefined;
-      await eventually(async () => (id = (await ask<CoordinationResponse>('work')).locks.shown[0]?.id) !== undefined);
-      assert.equal(await act({ kind: 'release', id }), true);
+      const stuck = async () => (await ask<CoordinationResponse>('work')).locks.shown[0];
+      await eventually(async () => (await stuck()) !== undefined);
+      const [id, token] = [keyId('stuck'), (await stuck())?.holders[0]?.token ?? 0];
+      assert.equal(await act({ kind: 'release', id, tokens: [token - 1] }), false);
+      assert.equal((await stuck())?.holders[0]?.token, token);
+      assert.equal(await act({ kind: 'release', id, tokens: [token] }), true);
       await assert.rejects(lost, { code: 'lock_lost' });
       const idle = node.spawn((self) => self.receive(), { name: 'idle' });
       const { shown } = await ask<ProcessesResponse>('processes?find=idle');
@@ -206,7 +216,7 @@ const statusAs = (url: string, host: string): Promise<number | undefined> =>
       .end();
   });
 
-test('the page has a content security policy, and requests without the token are refused', () =>
+test('the page has a content security policy, and requests for data without the token are refused', () =>
   withDashboard(async (_nodes, _ask, url) => {
     const page = await fetch(url);
     assert.match(await page.text(), /<script type="module" src="page\.js">/);
@@ -217,7 +227,8 @@ test('the page has a content security policy, and requests without the token are
     for (const name of ['page.js', 'page.css', 'licenses.text'])
       assert.equal((await fetch(url + name)).status, 200, name);
     const { origin } = new URL(url);
-    for (const path of ['/', '/data/cluster', '/page.js']) assert.equal((await fetch(origin + path)).status, 403, path);
+    for (const path of ['/data/cluster', '/data/is-token'])
+      assert.equal((await fetch(origin + path)).status, 403, path);
     assert.equal(await statusAs(url, 'evil.example'), 421);
     assert.equal(await statusAs(url, 'localhost'), 200);
     assert.equal((await fetch(`${url}data/nothing`)).status, 404);
@@ -293,8 +304,9 @@ test('the dashboard moves a singleton to another node', () =>
       await Promise.all(nodes.map(({ node }) => node.run(() => Paxtor.whereis(Paxtor.name('mailer', Mailer)))));
       const shown = async () => (await ask<CoordinationResponse>('work')).singletons.shown[0];
       const before = await shown();
-      const answer = (await (await post(url, { kind: 'move', id: before?.id })).json()) as { ok: boolean };
-      assert.equal(answer.ok, true);
+      const action = { kind: 'move', id: before?.id, token: before?.holders[0]?.token };
+      const move = async () => ((await (await post(url, action)).json()) as { ok: boolean }).ok;
+      assert.deepEqual([await move(), await move()], [true, false]);
       await eventually(async () => ![undefined, before?.holders[0]?.node].includes((await shown())?.holders[0]?.node));
     },
     { actions: true },

@@ -14,11 +14,12 @@ import {
   withLock,
   type QuorateOptions,
 } from '../../../../kv/index.ts';
+import type { Pid } from '../../../../runtime/index.ts';
 import { DynamicSupervisor, GenServer, Next, Supervisor, type Call } from '../../../../supervisors/index.ts';
 
 interface Command {
   readonly id: number;
-  readonly op: 'observe' | 'shop' | 'fill' | 'crash' | 'stop';
+  readonly op: 'observe' | 'shop' | 'fill' | 'crash' | 'stop' | 'incident' | 'handOver' | 'repairMail';
   readonly args: readonly unknown[];
 }
 
@@ -33,7 +34,7 @@ class Ledger extends GenServer<{ readonly entries: readonly string[] }> {
 class Mailer extends GenServer<string> {
   override init = () => Next.ok('idle');
   override handleCast(): never {
-    throw new Error('connect ECONNREFUSED 10.0.0.9:25');
+    throw new Error('connect ECONNREFUSED 10.0.0.9:25', { cause: new Error('the firewall drops port 25') });
   }
 }
 
@@ -57,7 +58,25 @@ class Cart extends Actor {
   }
 }
 
+let isMailBroken = true;
+
+class Order extends Actor {
+  state = { lines: [] as { article: number }[], placedAt: new Date(0) };
+  readonly log = this.storage<number, string>('log');
+
+  place(count: number): void {
+    this.state.lines = Array.from({ length: count }, (_, article) => ({ article }));
+    for (let i = 0; i < 120; i++) this.log.set(i, `step ${i}`);
+  }
+
+  confirm(address: string): void {
+    if (isMailBroken) throw new Error(`<b>${address}</b> has bounced`);
+    this.emit({ confirmed: address });
+  }
+}
+
 const carts = actors('cart', Cart);
+const orders = actors('order', Order, { attemptsMax: 1 });
 const options = JSON.parse(process.argv[2] ?? '{}') as QuorateOptions;
 const quorate = await startQuorate(options);
 const wait = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
@@ -135,6 +154,30 @@ async function work(): Promise<void> {
   }
 }
 
+let releaseFirst = (): void => undefined;
+
+/** Everything that an operator meets during an incident. */
+async function causeIncident(): Promise<void> {
+  const hold = (): Promise<void> => new Promise((resolve) => (releaseFirst = resolve));
+  for (let i = 0; i <= 50; i++) withLock('queue', hold).catch(() => undefined);
+  await orders.get('large').place(500);
+  await orders.send('large').confirm('anna');
+  await orders.send('other').confirm('bert');
+  cron('throws', '0 6 1 1 *', () => Promise.reject(new Error('the disk is full')));
+  const orphan = cron('orphan', '0 6 1 1 *', () => undefined);
+  await cron.resume('orphan');
+  await orphan.stop();
+  for (let i = 0; i < 200; i++) await crash();
+}
+
+async function crash(): Promise<void> {
+  const mailer = async (): Promise<Pid | undefined> =>
+    (await Supervisor.whichChildren('billing')).find(({ id }) => id === 'mailer')?.pid;
+  const before = (await mailer()) as Pid;
+  GenServer.cast(before, 'send');
+  while ((await mailer())?.equals(before) !== false) await wait(0);
+}
+
 async function carryOut({ op, args }: Command): Promise<unknown> {
   const [first, second] = args;
   switch (op) {
@@ -144,13 +187,16 @@ async function carryOut({ op, args }: Command): Promise<unknown> {
       return openShop(first as number);
     case 'fill':
       for (let i = 0; i < (first as number); i += 500)
-        await Promise.all(Array.from({ length: 500 }, (_, j) => PaxosKV.put(`${String(second)}/${i + j}`, i + j)));
+        await Promise.all(Array.from({ length: 500 }, (_, j) => kv.set(`${String(second)}/${i + j}`, i + j)));
       return true;
-    case 'crash': {
-      const mailer = (await Supervisor.whichChildren('billing')).find(({ id }) => id === 'mailer')?.pid;
-      if (mailer !== undefined) GenServer.cast(mailer, 'send');
-      return true;
-    }
+    case 'crash':
+      return crash();
+    case 'incident':
+      return causeIncident();
+    case 'handOver':
+      return releaseFirst();
+    case 'repairMail':
+      return (isMailBroken = false);
     case 'stop':
       return quorate.stop();
   }

@@ -17,7 +17,7 @@ async function startApp(t: TestContext, provider: Type): Promise<INestApplicatio
   class Feature {}
   @Module({ imports: [Feature, QuorateModule.forRoot(ALONE), ScheduleModule.forRoot()] })
   class App {}
-  const app = await NestFactory.createApplicationContext(App, { logger: ['error'], abortOnError: false });
+  const app = await NestFactory.createApplicationContext(App, { logger: false, abortOnError: false });
   t.after(() => app.close());
   return app;
 }
@@ -81,11 +81,24 @@ test('the name option of @Cron identifies a job whose class has been renamed', a
 
 test('a timer that fires at any time before the next tick is attributed to its own tick', async (t) => {
   const presets = 'yearly monthly weekly daily hourly minutely secondly weekdays weekends'.split(' ');
-  const expressions = [...Object.values(CronExpression), ...presets.map((name) => `@${name}`), '0 9 13 * fri'];
+  const expressions = [
+    ...Object.values(CronExpression),
+    ...presets.map((name) => `@${name}`),
+    '0 9 13 * fri',
+    '*/90 * * * *',
+    '0 5/48 * * *',
+    '0 0 * * 5/2',
+    '0 0 * * FRI/2',
+    '0 0 1 */12 *',
+  ];
   const zones: [CronOptions, string | undefined][] = [
     [{}, undefined],
     [{ timeZone: 'America/New_York' }, 'America/New_York'],
     [{ utcOffset: 330 }, 'UTC+5:30'],
+    [{ timeZone: 'UTC+2' }, 'UTC+2'],
+    [{ timeZone: 'utc-0:30' }, 'utc-0:30'],
+    [{ timeZone: 'BST' }, 'BST'],
+    [{ timeZone: 'local' }, undefined],
   ];
   class Jobs {
     @Cron('* * * * *', { ...BY_HAND, name: 'job' })
@@ -101,4 +114,12 @@ test('a timer that fires at any time before the next tick is attributed to its o
       assert.deepEqual(ticks, [tickMs, tickMs, tickMs], `${cronTime} in ${zone}`);
     }
   }
+});
+
+test('listed hours tick in an hour that the clock repeats or skips, and a single hour ticks once', () => {
+  const tickAt = (cronTime: string, now: string): string =>
+    new Date(latestTick({ cronTime, timeZone: 'Europe/Berlin' }, Date.parse(now))).toISOString().slice(11, 16);
+  assert.equal(tickAt('0,30 0-4 * * *', '2027-10-31T01:30Z'), '01:30');
+  assert.equal(tickAt('0 2,14 * * *', '2027-03-28T01:00Z'), '01:00');
+  assert.equal(tickAt('30 2 * * *', '2027-10-31T01:30Z'), '00:30');
 });

@@ -16,7 +16,13 @@ test('Next.js shuts the node down only with NEXT_MANUAL_SIG_HANDLE, and the log 
   rmSync(join(directory, 'staged'), { recursive: true, force: true });
   cpSync(join(repositoryRoot, 'examples', 'nextjs'), directory, { recursive: true });
   const next = (args: readonly string[], env = {}): Program => {
-    const own = { NEXT_TELEMETRY_DISABLED: '1', QUORATE_DATA_DIR: join(directory, 'data'), XDG_CONFIG_HOME: directory };
+    const own = {
+      NODE_ENV: 'production',
+      QUORATE_LOCAL: 'true',
+      NEXT_TELEMETRY_DISABLED: '1',
+      QUORATE_DATA_DIR: join(directory, 'data'),
+      XDG_CONFIG_HOME: directory,
+    };
     return startProgram(
       t,
       process.execPath,

@@ -44,5 +44,11 @@ test('a claim without a quorum times out', () =>
     });
   }));
 
+test('two tasks with one name are reported instead of skipping each other silently', () =>
+  simulate({ nodes: 1 }, async ({ nodes: [n1] }) => {
+    assert.equal(await shouldRun(n1, 1), true);
+    await assert.rejects(shouldRun(n1, 1), { code: 'invalid_value', message: /own name/ });
+  }));
+
 test('a key without a time is refused', () =>
   assert.rejects(runCoordinator.shouldRun('report', 1000), { code: 'invalid_value' }));

@@ -29,6 +29,9 @@ class Reader extends MetricReader {
     const { resourceMetrics, errors } = await this.collect();
     assert.deepEqual(errors, []);
     const metrics = resourceMetrics.scopeMetrics.flatMap((scope) => scope.metrics);
+    // Prometheus exporters append this suffix to a monotonic sum that lacks it.
+    for (const metric of metrics)
+      assert.equal('isMonotonic' in metric && metric.isMonotonic, metric.descriptor.name.endsWith('_total'));
     return new Map(
       metrics.flatMap(({ descriptor, dataPoints }) =>
         dataPoints.map(({ attributes, value }) => [`${descriptor.name} ${JSON.stringify(attributes)}`, value]),
@@ -116,6 +119,8 @@ test('the gauges of a peer are updated when the peer stops answering or leaves',
       cluster: null,
       threads: [],
       buckets: [],
+      actors: [],
+      runs: [],
       peers: snapshots.shift() ?? [],
     });
     const reader = new Reader();

@@ -1,16 +1,19 @@
 /** The cluster view: current problems, connections, recent events, the main metrics and the list of nodes. */
 import type { JSX } from 'preact';
-import type { Advice, ObservedNode } from '../../api-types.ts';
+import type { Advice, CoordinationResponse, ObservedNode } from '../../api-types.ts';
 import { Spark, SPARK_MAX } from '../chart.tsx';
 import { bytes, clock, count, duration, millis, moment } from '../format.ts';
 import type { Sample } from '../history.ts';
 import { Topology } from '../topology.tsx';
-import { Card, Command, Empty, NodeLink, Pill, Table } from '../components.tsx';
+import { Card, Command, NodeLink, Pill, Table, useKeptFocus } from '../components.tsx';
 import { linkTo } from '../route.ts';
-import { roleOf, useDashboard } from '../context.ts';
-import { mergeEvents, type MergedEvent } from '../merge-events.ts';
+import { useDashboard } from '../context.ts';
+import { roleOf } from '../health.ts';
+import { Empty, Truncated } from '../states.tsx';
+import { Departures, describeOsProcess } from './departures.tsx';
+import { identityOf, mergeEvents, type MergedEvent } from '../merge-events.ts';
 
-const EVENTS_MAX = 40;
+const EVENTS_MAX = 100;
 
 export function ClusterView(): JSX.Element {
   const { cluster } = useDashboard();
@@ -22,6 +25,7 @@ export function ClusterView(): JSX.Element {
           <Alert key={advice.title} advice={advice} />
         ))}
       <Notes notes={cluster.advice.filter(({ level }) => level === 'info')} />
+      <Departures />
       <Card title="Connections" note="round-trip time" wide={7} isEven>
         <Topology />
       </Card>
@@ -54,18 +58,25 @@ function Alert({ advice: { level, title, text, command } }: { readonly advice: A
 function Feed({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Element {
   const { cluster } = useDashboard();
   const merged = mergeEvents(nodes, EVENTS_MAX);
+  useKeptFocus();
   if (merged.length === 0)
     return <Empty>No events yet. Crashes, lost connections, stalls and log messages appear here.</Empty>;
   return (
     <ol class="feed" tabIndex={0} aria-label="Recent events, newest first">
       {merged.map((one) => (
-        <li key={`${one.node} ${one.number}`}>
+        <li key={identityOf(one)}>
           <time title={new Date(one.atMs).toISOString()}>
             {isToday(one.atMs, cluster.nowAtMs) ? clock(one.atMs) : moment(one.atMs, cluster.nowAtMs)}
           </time>
           <EventLine merged={one} />
         </li>
       ))}
+      {merged.length === EVENTS_MAX && (
+        <li>
+          <span />
+          <Truncated>Older events are not shown.</Truncated>
+        </li>
+      )}
     </ol>
   );
 }
@@ -140,7 +151,8 @@ function EventLine({ merged: one }: { readonly merged: MergedEvent }): JSX.Eleme
 
 /** The four main metrics, each with a sparkline. */
 function Tiles(): JSX.Element {
-  const { samples, work } = useDashboard();
+  const { samples, work: polled } = useDashboard();
+  const work = polled.problem === undefined ? (polled.value ?? null) : null;
   const last = samples.at(-1);
   const longest = work === null ? null : longestWait(work);
   const all = (of: (one: Sample) => number | null): (number | null)[] => samples.slice(-SPARK_MAX).map(of);
@@ -183,10 +195,7 @@ function Tiles(): JSX.Element {
   );
 }
 
-function longestWait({
-  locks,
-  nowAtMs,
-}: NonNullable<ReturnType<typeof useDashboard>['work']>): { ms: number; name: string } | null {
+function longestWait({ locks, nowAtMs }: CoordinationResponse): { ms: number; name: string } | null {
   const waits = locks.shown.flatMap(({ name, waiters }) =>
     waiters.map(({ sinceAtMs }) => ({ name, ms: nowAtMs - sinceAtMs })),
   );
@@ -214,19 +223,30 @@ function Tile({ label, figure, unit, values, view }: TileProps): JSX.Element {
   );
 }
 
+const relayedBy = ({ report }: ObservedNode): string[] =>
+  Object.entries(report?.links ?? {}).flatMap(([node, kind]) => (kind === 'relay' ? node : []));
+
 function Nodes(): JSX.Element {
-  const { cluster, samples } = useDashboard();
+  const { cluster, samples, short } = useDashboard();
+  const hasRelays = cluster.nodes.some((node) => relayedBy(node).length > 0);
+  const relays = {
+    title: 'Uses the relay for',
+    className: 'long',
+    cell: (node: ObservedNode) => relayedBy(node).map(short).join(', '),
+  };
   const busy = samples.at(-1)?.busy ?? {};
   const sum = (node: ObservedNode, of: 'processes' | 'heapUsedBytes'): number =>
     node.report?.threads.reduce((all, thread) => all + thread[of], 0) ?? 0;
   return (
-    <Card title="Nodes" note={`${cluster.nodes.length}`}>
+    <Card title="Instances" note={`${cluster.nodes.length}`}>
       <Table
         rows={cluster.nodes}
         keyOf={({ node }) => node}
         columns={[
-          { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
+          { title: 'Instance', cell: ({ node }) => <NodeLink node={node} /> },
           { title: 'Status', cell: (node) => <Role node={node} /> },
+          { title: 'OS process', className: 'wide', cell: ({ report }) => describeOsProcess(report?.osProcess) },
+          ...(hasRelays ? [relays] : []),
           {
             title: 'Uptime',
             className: 'wide',
@@ -247,7 +267,7 @@ function Nodes(): JSX.Element {
             className: 'right wide',
             cell: (node) => (node.report === null ? '–' : count(sum(node, 'processes'))),
           },
-          { title: 'Node.js', className: 'wide soft', cell: ({ report }) => report?.osProcess.node ?? '' },
+          { title: 'Node.js', className: 'wide soft', cell: ({ report }) => report?.nodeVersion ?? '' },
         ]}
       />
     </Card>

@@ -1,57 +1,57 @@
 /** The locks view: the holders, fencing tokens and waiters of each lock. */
 import type { JSX } from 'preact';
-import type { Holder, ObservedLock } from '../../api-types.ts';
-import { duration } from '../format.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table, Unavailable } from '../components.tsx';
-import { linkTo } from '../route.ts';
+import type { CoordinationResponse, Holder, ObservedLock } from '../../api-types.ts';
+import { ActionButton } from '../actions.tsx';
+import { pathOf } from '../client.ts';
+import { Card, Filter, NodeLink, Panel, Table } from '../components.tsx';
 import { useDashboard } from '../context.ts';
+import { clock, count, duration } from '../format.ts';
+import { usePolled } from '../poll.ts';
+import { Empty, Loaded, NoMatch, Truncated, WorkPager } from '../states.tsx';
+
+const LOCK_MS = 1500;
+/** A node keeps further waiters to itself. */
+const QUEUED_MAX = 200;
 
 export function LocksView(): JSX.Element {
   const { work, chosen } = useDashboard();
-  if (work === null) return <Unavailable title="Locks" />;
-  const { locks, waiting, nowAtMs } = work;
-  const opened = locks.shown.find(({ id }) => id === chosen['lock']);
-  const note = `${locks.total} held, ${waiting} waiting`;
+  const { lock } = chosen;
+  const note = work.value && `${count(work.value.locks.total)} held, ${count(work.value.waiting)} waiting`;
   return (
     <>
-      {opened !== undefined && <OneLock lock={opened} nowAtMs={nowAtMs} />}
-      <Card title="Locks" note={note} tools={<Filter view="locks" what="Filter by name" />}>
-        {locks.total === 0 && (
-          <Empty>
-            {chosen['find'] === undefined ? (
-              <>
-                No lock is held. <code>withLock('invoices', fn)</code> acquires one.
-              </>
-            ) : (
-              `No lock matches “${chosen['find']}”.`
-            )}
-          </Empty>
-        )}
-        {locks.total > 0 && (
-          <Table
-            rows={locks.shown}
-            keyOf={({ id }) => id}
-            chosen={opened?.id}
-            columns={[
-              { title: 'Name', className: 'name', cell: (lock) => <Name lock={lock} isOpen={lock === opened} /> },
-              { title: 'Holder', cell: ({ holders }) => <Holders holders={holders} /> },
-              { title: 'Held for', className: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
-              {
-                title: 'Fencing token',
-                className: 'wide',
-                cell: ({ holders }) => <Token token={holders[0]?.token ?? null} />,
-              },
-              {
-                title: 'Waiters',
-                className: 'right',
-                cell: ({ waiting: all }) => (all === 0 ? <span class="soft">–</span> : all),
-              },
-              { title: '', className: 'right wide', cell: (lock) => <Release lock={lock} /> },
-            ]}
-          />
-        )}
-        <TruncationNote total={locks.total} shown={locks.shown.length} />
+      {lock !== undefined && <OneLock key={lock} id={lock} />}
+      <Card title="Locks" note={note} tools={<Filter what="Filter by name" />}>
+        <Loaded polled={work}>{(value) => <Locks work={value} />}</Loaded>
       </Card>
+    </>
+  );
+}
+
+function Locks({ work }: { readonly work: CoordinationResponse }): JSX.Element {
+  const { chosen, linkHere } = useDashboard();
+  const { locks, nowAtMs } = work;
+  return (
+    <>
+      {locks.shown.length === 0 ? (
+        <NoMatch what="lock">
+          No lock is held. <code>withLock('invoices', fn)</code> acquires one.
+        </NoMatch>
+      ) : (
+        <Table
+          rows={locks.shown}
+          keyOf={({ id }) => id}
+          chosen={chosen['lock']}
+          columns={[
+            { title: 'Name', className: 'name', cell: ({ id, name }) => <a href={linkHere({ lock: id })}>{name}</a> },
+            { title: 'Holder', cell: ({ holders }) => <Holders holders={holders} /> },
+            { title: 'Held for', className: 'right', cell: ({ holders }) => sinceText(holders, nowAtMs) },
+            { title: 'Fencing token', className: 'wide', cell: ({ holders }) => <Token holder={holders[0]} /> },
+            { title: 'Waiters', className: 'right', cell: ({ waiting }) => waiting || <span class="soft">–</span> },
+            { title: '', className: 'right wide', cell: (lock) => <Release lock={lock} /> },
+          ]}
+        />
+      )}
+      <WorkPager work={work} total={locks.total} />
     </>
   );
 }
@@ -59,8 +59,9 @@ export function LocksView(): JSX.Element {
 export function Holders({ holders }: { readonly holders: readonly Holder[] }): JSX.Element {
   const [first, ...more] = holders;
   if (first === undefined) return <span class="soft">being granted</span>;
+  if (first.isRevocation) return <span class="soft">revoked by an operator</span>;
   return (
-    <span title={holders.map(({ process }) => process).join('\n')}>
+    <span>
       <NodeLink node={first.node} />
       {more.length > 0 && <span class="soft"> and {more.length} more</span>}
       {more.length === 0 && first.permits !== 1 && (
@@ -70,57 +71,68 @@ export function Holders({ holders }: { readonly holders: readonly Holder[] }): J
   );
 }
 
-export const sinceText = (holders: readonly Holder[], nowAtMs: number): string => {
-  const [first] = holders;
-  return first === undefined ? '' : duration(nowAtMs - first.sinceAtMs);
-};
+export const sinceText = ([first]: readonly Holder[], nowAtMs: number): string =>
+  first === undefined ? '' : duration(nowAtMs - first.sinceAtMs);
 
-export function Token({ token }: { readonly token: number | null }): JSX.Element {
-  return <code class="soft">{token}</code>;
+export function Token({ holder }: { readonly holder: Holder | undefined }): JSX.Element {
+  return <code class="soft">{holder?.isRevocation === false && holder.token}</code>;
 }
 
-function Name({ lock, isOpen }: { readonly lock: ObservedLock; readonly isOpen: boolean }): JSX.Element {
-  const { chosen } = useDashboard();
+function Release({ lock: { id, name, holders } }: { readonly lock: ObservedLock }): JSX.Element | null {
+  const { short } = useDashboard();
+  if (holders[0]?.isRevocation !== false) return null;
+  const seen = holders.map(({ node, token }) => `${short(node)} (token ${token})`).join(', ');
   return (
-    <a href={linkTo('locks', { ...chosen, lock: isOpen ? '' : lock.id })} aria-expanded={isOpen}>
-      {lock.name}
-    </a>
+    <ActionButton
+      action={{ kind: 'release', id, tokens: holders.flatMap(({ token }) => token ?? []) }}
+      label="Release"
+      question={`Take the lock ${name} away from ${seen}? This interrupts the work under it.`}
+    />
   );
 }
 
-function Release({ lock: { id, holders } }: { readonly lock: ObservedLock }): JSX.Element | null {
-  if (holders.length === 0) return null;
+/** The holders and the whole queue of the selected lock. */
+function OneLock({ id }: { readonly id: string }): JSX.Element {
+  const polled = usePolled<ObservedLock>(pathOf('lock', { id }), LOCK_MS);
+  const lock = polled.value;
   return (
-    <ActionButton action={{ kind: 'release', id }} label="Release" warning="This interrupts the work of the holder." />
+    <Panel
+      title={lock?.name ?? 'Lock'}
+      note={lock && `${count(lock.waiting)} waiting`}
+      tools={lock && <Release lock={lock} />}
+      closes={['lock']}
+    >
+      <Loaded polled={polled}>{(value) => <Queue lock={value} />}</Loaded>
+    </Panel>
   );
 }
 
-/** The holders and the queue of the selected lock. */
-function OneLock({ lock, nowAtMs }: { readonly lock: ObservedLock; readonly nowAtMs: number }): JSX.Element {
-  const held = lock.holders.map((one) => ({ ...one, turn: 'holder' }));
-  const rows = [...held, ...lock.waiters.map((one, i) => ({ ...one, turn: `${i + 1}` }))];
-  const { chosen } = useDashboard();
-  const tools = (
+function Queue({ lock: { holders, waiters } }: { readonly lock: ObservedLock }): JSX.Element {
+  const { nowAtMs } = useDashboard().cluster;
+  const rows = [
+    ...holders.map((one) => ({ ...one, turn: one.isRevocation ? 'revoked' : 'holder' })),
+    ...waiters.map((one, i) => ({ ...one, turn: `${i + 1}` })),
+  ];
+  if (rows.length === 0) return <Empty>This lock is free.</Empty>;
+  return (
     <>
-      <Release lock={lock} />
-      <a class="button" href={linkTo('locks', { ...chosen, lock: '' })}>
-        Close
-      </a>
-    </>
-  );
-  return (
-    <Card title={lock.name} note={lock.waiting === 0 ? 'no waiters' : `${lock.waiting} waiting`} tools={tools}>
       <Table
         rows={rows}
-        keyOf={({ turn, process, sinceAtMs }) => `${turn} ${process} ${sinceAtMs}`}
+        keyOf={({ node, request }) => `${node} ${request}`}
         columns={[
           { title: 'Position', className: 'narrow', cell: ({ turn }) => turn },
-          { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-          { title: 'Process', className: 'wide mono soft', cell: ({ process }) => process },
-          { title: 'Fencing token', className: 'mono soft long', cell: ({ token }) => token ?? '' },
+          { title: 'Node', cell: ({ node, isRevocation }) => !isRevocation && <NodeLink node={node} /> },
+          {
+            title: 'Request',
+            className: 'mono',
+            cell: ({ request, process }) => <span title={process}>#{request}</span>,
+          },
+          { title: 'Fencing token', className: 'wide', cell: (one) => <Token holder={one} /> },
+          { title: 'Since', className: 'wide', cell: ({ sinceAtMs }) => clock(sinceAtMs) },
           { title: 'Duration', className: 'right', cell: ({ sinceAtMs }) => duration(nowAtMs - sinceAtMs) },
         ]}
       />
-    </Card>
+      {waiters.length >= QUEUED_MAX && <Truncated>Another node shows only its first {QUEUED_MAX} waiters.</Truncated>}
+    </>
   );
 }

@@ -4,7 +4,8 @@ import type { ObservedNode, PeerReport, ThreadReport } from '../../api-types.ts'
 import { Chart, type Line } from '../chart.tsx';
 import { bytes, count, millis } from '../format.ts';
 import type { Sample } from '../history.ts';
-import { Card, Empty, NodeLink, Table } from '../components.tsx';
+import { Card, NodeLink, Table } from '../components.tsx';
+import { Empty } from '../states.tsx';
 import { linkTo } from '../route.ts';
 import { useDashboard } from '../context.ts';
 

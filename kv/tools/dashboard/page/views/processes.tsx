@@ -4,79 +4,90 @@
 import type { JSX } from 'preact';
 import type { ObservedProcess, ProcessResponse, ProcessesResponse } from '../../api-types.ts';
 import { bytes, count } from '../format.ts';
-import { Card, TruncationNote, ActionButton, Empty, Filter, NodeLink, Table } from '../components.tsx';
+import { ActionButton } from '../actions.tsx';
+import { pathOf } from '../client.ts';
+import { Card, Filter, NodeLink, Panel, Table } from '../components.tsx';
+import { Empty, Loaded, NoMatch, Truncated } from '../states.tsx';
 import { usePolled } from '../poll.ts';
-import { linkTo } from '../route.ts';
 import { useDashboard } from '../context.ts';
 
 const PROCESSES_MS = 2500;
 const PROCESS_MS = 1500;
 
 export function ProcessesView(): JSX.Element {
-  const { chosen, short } = useDashboard();
+  const { chosen, linkHere } = useDashboard();
+  const { find, node = '', process: id } = chosen;
   const by = chosen['by'] === 'memory' ? 'memory' : 'mailbox';
-  const { value, problem } = usePolled<ProcessesResponse>(
-    `processes?${new URLSearchParams({ by, find: chosen['find'] ?? '' })}`,
-    PROCESSES_MS,
-  );
+  const polled = usePolled<ProcessesResponse>(pathOf('processes', { by, find }), PROCESSES_MS);
   const order = (
     <span class="choice" role="group" aria-label="Sort order">
       {(['mailbox', 'memory'] as const).map((one) => (
-        <a key={one} href={linkTo('processes', { ...chosen, by: one })} aria-current={one === by ? 'true' : undefined}>
+        <a key={one} href={linkHere({ by: one })} aria-current={one === by ? 'true' : undefined}>
           by {one}
         </a>
       ))}
     </span>
   );
-  const open = (one: ObservedProcess): string =>
-    one.groupSize > 1
-      ? linkTo('processes', { by, find: one.runs })
-      : linkTo('processes', { ...chosen, node: one.node, process: one.id });
   return (
     <>
-      {chosen['process'] !== undefined && <OneProcess node={chosen['node'] ?? ''} id={chosen['process']} />}
+      {id !== undefined && <OneProcess key={`${node} ${id}`} node={node} id={id} />}
       <Card
         title="Processes"
-        note={value === null ? '' : count(value.total)}
+        note={polled.value && count(polled.value.total)}
         tools={
           <>
             {order}
-            <Filter view="processes" what="Filter by name" />
+            <Filter what="Filter by name" />
           </>
         }
       >
-        {problem !== null && <p class="bad">{problem}</p>}
-        {value !== null && value.unresponsive.length > 0 && (
-          <p class="soft">No response from {value.unresponsive.map(short).join(', ')}.</p>
-        )}
-        {value?.shown.length === 0 && <Empty>No process matches “{chosen['find']}”.</Empty>}
-        {value !== null && value.shown.length > 0 && (
-          <Table
-            rows={value.shown}
-            keyOf={({ node, id }) => `${node} ${id}`}
-            chosen={`${chosen['node']} ${chosen['process']}`}
-            columns={[
-              {
-                title: 'Process',
-                className: 'name',
-                cell: (one) => (
-                  <>
-                    <a href={open(one)}>{one.name ?? one.runs}</a>
-                    {one.groupSize > 1 && <span class="soft"> {count(one.groupSize)} similar</span>}
-                  </>
-                ),
-              },
-              { title: 'Code', className: 'wide soft', cell: ({ name, runs }) => (name === null ? '' : runs) },
-              { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
-              { title: 'Thread', className: 'right wide', cell: ({ thread }) => thread },
-              { title: 'Mailbox', className: 'right', cell: ({ mailbox }) => <Amount value={mailbox} show={count} /> },
-              { title: 'Memory', className: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
-              { title: 'Status', className: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waiting' : 'running') },
-            ]}
-          />
-        )}
-        {value !== null && <TruncationNote total={value.total} shown={value.shown.length} />}
+        <Loaded polled={polled}>{(value) => <Processes processes={value} />}</Loaded>
       </Card>
+    </>
+  );
+}
+
+function Processes({
+  processes: { total, shown, unresponsive },
+}: {
+  readonly processes: ProcessesResponse;
+}): JSX.Element {
+  const { chosen, linkHere, short } = useDashboard();
+  const name = (one: ObservedProcess): JSX.Element => (
+    <>
+      <a href={linkHere(one.groupSize > 1 ? { find: one.runs } : { node: one.node, process: one.id })}>
+        {one.name ?? one.runs}
+      </a>
+      {one.groupSize > 1 && <span class="soft"> {count(one.groupSize)} similar</span>}
+    </>
+  );
+  const listed = shown.reduce((sum, { groupSize }) => sum + groupSize, 0);
+  return (
+    <>
+      {unresponsive.length > 0 && <p class="failed">No response from {unresponsive.map(short).join(', ')}.</p>}
+      {shown.length === 0 ? (
+        <NoMatch what="process">No process has messages or state.</NoMatch>
+      ) : (
+        <Table
+          rows={shown}
+          keyOf={({ node, id }) => `${node} ${id}`}
+          chosen={`${chosen['node']} ${chosen['process']}`}
+          columns={[
+            { title: 'Process', className: 'name', cell: name },
+            { title: 'Code', className: 'wide soft', cell: (one) => (one.name === null ? '' : one.runs) },
+            { title: 'Node', cell: ({ node }) => <NodeLink node={node} /> },
+            { title: 'Thread', className: 'right wide', cell: ({ thread }) => thread },
+            { title: 'Mailbox', className: 'right', cell: ({ mailbox }) => <Amount value={mailbox} show={count} /> },
+            { title: 'Memory', className: 'right', cell: ({ bytes: held }) => <Amount value={held} show={bytes} /> },
+            { title: 'Status', className: 'wide soft', cell: ({ isWaiting }) => (isWaiting ? 'waiting' : 'running') },
+          ]}
+        />
+      )}
+      {listed < total && (
+        <Truncated>
+          Showing the largest {count(listed)} of {count(total)}. Use the filter to find the others.
+        </Truncated>
+      )}
     </>
   );
 }
@@ -86,35 +97,28 @@ function Amount({ value, show }: { readonly value: number; readonly show: (value
 }
 
 function OneProcess({ node, id }: { readonly node: string; readonly id: string }): JSX.Element {
-  const { chosen } = useDashboard();
-  const polled = usePolled<ProcessResponse | null>(`process?${new URLSearchParams({ node, id })}`, PROCESS_MS);
+  const polled = usePolled<ProcessResponse | null>(pathOf('process', { node, id }), PROCESS_MS);
   const one = polled.value;
-  const { process: _process, node: _node, ...others } = chosen;
-  const close = (
-    <a class="button" href={linkTo('processes', others)}>
-      Close
-    </a>
-  );
-  if (one === null || one.id !== id)
-    return (
-      <Card title="Process details" tools={close}>
-        <Empty>The process has exited, or its node does not respond.</Empty>
-      </Card>
-    );
-  const tools = (
-    <>
-      {!one.isInternal && (
-        <ActionButton
-          action={{ kind: 'stop', node, id }}
-          label="Stop"
-          warning="This sends a shutdown signal. A supervisor may restart the process."
-        />
-      )}
-      {close}
-    </>
+  const title = one?.name ?? one?.runs ?? 'Process';
+  const stop = one?.isInternal === false && (
+    <ActionButton
+      action={{ kind: 'stop', node, id }}
+      label="Stop"
+      question={`Send ${title} ${one.pid} a shutdown signal? A supervisor may restart it.`}
+    />
   );
   return (
-    <Card title={one.name ?? one.runs} note={<code>{one.pid}</code>} tools={tools}>
+    <Panel title={title} note={<code>{one?.pid}</code>} tools={stop} closes={['node', 'process']}>
+      <Loaded polled={polled}>
+        {(value) => (value === null ? <Empty>The process has exited.</Empty> : <Details one={value} />)}
+      </Loaded>
+    </Panel>
+  );
+}
+
+function Details({ one }: { readonly one: ProcessResponse }): JSX.Element {
+  return (
+    <>
       <dl class="facts">
         <Fact name="Code">{`${one.runs}, a ${one.kind}${one.trapsExits ? ' that traps exits' : ''}`}</Fact>
         <Fact name="Node">
@@ -129,7 +133,7 @@ function OneProcess({ node, id }: { readonly node: string; readonly id: string }
       <Texts title="Links" texts={one.links} />
       <Texts title="Monitors" texts={one.monitors} />
       <Texts title="Monitored by" texts={one.monitoredBy} />
-    </Card>
+    </>
   );
 }
 
@@ -153,7 +157,9 @@ function Texts({ title, texts }: { readonly title: string; readonly texts: reado
   return (
     <>
       <h3>{title}</h3>
-      <pre class="value">{texts.join('\n')}</pre>
+      <pre class="value" tabIndex={0}>
+        {texts.join('\n')}
+      </pre>
     </>
   );
 }

@@ -1,71 +1,62 @@
 /** The schedules view: the next run, the current run and the recent outcomes of each schedule. */
 import type { JSX } from 'preact';
-import type { ObservedSchedule, ObservedTick } from '../../api-types.ts';
-import { duration, millis, moment, when } from '../format.ts';
-import {
-  Card,
-  TruncationNote,
-  ActionButton,
-  Empty,
-  Filter,
-  NodeLink,
-  Pill,
-  Table,
-  Unavailable,
-} from '../components.tsx';
-import { linkTo } from '../route.ts';
+import type { CoordinationResponse, ObservedSchedule, ObservedTick } from '../../api-types.ts';
+import { ActionButton } from '../actions.tsx';
+import { Card, Filter, NodeLink, Panel, Pill, Table } from '../components.tsx';
 import { useDashboard } from '../context.ts';
+import { duration, millis, moment, when } from '../format.ts';
+import { isScheduleRun } from '../health.ts';
+import { Loaded, NoMatch, WorkPager } from '../states.tsx';
 
 const PAST_MAX = 20;
 
 export function SchedulesView(): JSX.Element {
-  const { work, chosen } = useDashboard();
-  if (work === null) return <Unavailable title="Schedules" />;
-  const { schedules, nowAtMs } = work;
-  const opened = schedules.shown.find(({ name }) => name === chosen['schedule']);
+  const { work, chosen, cluster } = useDashboard();
+  const opened = work.value?.schedules.shown.find(({ name }) => name === chosen['schedule']);
   return (
     <>
-      {opened !== undefined && <Runs schedule={opened} nowAtMs={nowAtMs} />}
-      <Card title="Schedules" note={`${schedules.total}`} tools={<Filter view="schedules" what="Filter by name" />}>
-        {schedules.total === 0 && (
-          <Empty>
-            {chosen['find'] === undefined ? (
-              <>
-                No schedules exist. Call <code>cron('report', '0 6 * * *', job)</code> on every instance to create one.
-              </>
-            ) : (
-              `No schedule matches “${chosen['find']}”.`
-            )}
-          </Empty>
-        )}
-        {schedules.total > 0 && (
-          <div class="schedules">
-            <Table
-              rows={schedules.shown}
-              keyOf={({ name }) => name}
-              chosen={opened?.name}
-              columns={[
-                { title: 'Schedule', className: 'name', cell: (one) => <Name schedule={one} /> },
-                { title: 'Next run', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
-                { title: 'Recent runs', cell: ({ past }) => <Past past={past} /> },
-                {
-                  title: 'Last run',
-                  className: 'long last',
-                  cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} />,
-                },
-                {
-                  title: '',
-                  className: 'right',
-                  cell: ({ name }) => <ActionButton action={{ kind: 'run', name }} label="Run now" />,
-                },
-              ]}
-            />
-            <Legend />
-          </div>
-        )}
-        <TruncationNote total={schedules.total} shown={schedules.shown.length} />
+      {opened !== undefined && <Runs key={opened.id} schedule={opened} nowAtMs={cluster.nowAtMs} />}
+      <Card title="Schedules" note={work.value?.schedules.total} tools={<Filter what="Filter by name" />}>
+        <Loaded polled={work}>
+          {(value) => (
+            <>
+              <Schedules work={value} />
+              <WorkPager work={value} total={value.schedules.total} />
+            </>
+          )}
+        </Loaded>
       </Card>
     </>
+  );
+}
+
+function Schedules({ work: { schedules, nowAtMs } }: { readonly work: CoordinationResponse }): JSX.Element {
+  const { chosen } = useDashboard();
+  if (schedules.shown.length === 0)
+    return (
+      <NoMatch what="schedule">
+        No schedules exist. Call <code>cron('report', '0 6 * * *', job)</code> on every instance to create one.
+      </NoMatch>
+    );
+  const runNow = ({ id, name }: ObservedSchedule): JSX.Element => (
+    <ActionButton action={{ kind: 'run', id }} label="Run now" question={`Run the job ${name} once more?`} />
+  );
+  return (
+    <div class="schedules">
+      <Table
+        rows={schedules.shown}
+        keyOf={({ name }) => name}
+        chosen={chosen['schedule']}
+        columns={[
+          { title: 'Schedule', className: 'name', cell: (one) => <Name schedule={one} /> },
+          { title: 'Next run', cell: (one) => <Next schedule={one} nowAtMs={nowAtMs} /> },
+          { title: 'Recent runs', cell: ({ past }) => <Past past={past} /> },
+          { title: 'Last run', className: 'long last', cell: (one) => <LastRun schedule={one} nowAtMs={nowAtMs} /> },
+          { title: '', className: 'right', cell: runNow },
+        ]}
+      />
+      <Legend />
+    </div>
   );
 }
 
@@ -77,31 +68,30 @@ interface ScheduleProps {
 /** The recent runs of the selected schedule, newest first. */
 function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
   const { name, past } = schedule;
-  const close = (
-    <a class="button" href={linkTo('schedules', { ...useDashboard().chosen, schedule: '' })}>
-      Close
-    </a>
-  );
   return (
-    <Card title={name} note={past.length === 0 ? 'has not run yet' : 'recent runs'} tools={close}>
+    <Panel
+      title={name}
+      note={past.length === 0 ? 'has not run yet' : `the last ${past.length} runs`}
+      closes={['schedule']}
+    >
       <Table
         rows={[...past].reverse()}
         keyOf={({ tick, endedAtMs }) => `${tick} ${endedAtMs}`}
         columns={[
           { title: 'Scheduled time', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
           { title: 'Outcome', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
-          { title: 'Error', className: 'wide', cell: ({ error }) => <span class="bad mono">{error}</span> },
+          { title: 'Error', className: 'long', cell: ({ error }) => <span class="bad mono">{error}</span> },
         ]}
       />
-    </Card>
+    </Panel>
   );
 }
 
 function Name({ schedule: { name, when: given, timeZone } }: { readonly schedule: ObservedSchedule }): JSX.Element {
-  const { chosen } = useDashboard();
+  const { linkHere } = useDashboard();
   return (
     <>
-      <a href={linkTo('schedules', { ...chosen, schedule: name })}>{name}</a>
+      <a href={linkHere({ schedule: name })}>{name}</a>
       <div class="soft" title={String(given)}>
         {when(given)}
         {typeof given === 'string' && ` ${timeZone}`}
@@ -131,9 +121,11 @@ function LastRun({ schedule: { past, running, due }, nowAtMs }: ScheduleProps): 
   );
 }
 
-function Next({ schedule: { isPaused, nextAtMs }, nowAtMs }: ScheduleProps): JSX.Element {
+function Next({ schedule: { name, isPaused, nextAtMs }, nowAtMs }: ScheduleProps): JSX.Element {
+  const { cluster } = useDashboard();
   if (isPaused) return <Pill health="warning">paused</Pill>;
   if (nextAtMs === null) return <span class="soft">no further runs</span>;
+  if (!isScheduleRun(cluster, name)) return <Pill health="warning">no instance runs it</Pill>;
   return (
     <>
       {nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}

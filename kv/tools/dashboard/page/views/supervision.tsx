@@ -1,15 +1,16 @@
 /** The supervision view: the supervision trees of each node, and recent crashes. */
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import type { Branch, NodeEvent, ObservedNode, TreesResponse } from '../../api-types.ts';
 import { count, duration } from '../format.ts';
-import { Card, Empty, NodeLink } from '../components.tsx';
+import { Card, NodeLink } from '../components.tsx';
+import { Empty, Loaded, Truncated } from '../states.tsx';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
 import { useDashboard } from '../context.ts';
-import { mergeEvents } from '../merge-events.ts';
+import { identityOf, mergeEvents, type MergedEvent } from '../merge-events.ts';
 
 const TREES_MS = 3000;
-const CRASHES_MAX = 20;
 const DYNAMIC_CHILDREN_MAX = 3;
 /** With more nodes than this, most trees start collapsed. */
 const OPEN_MAX = 3;
@@ -18,8 +19,8 @@ const SYSTEM_NAME = /^(?:Cluster|Bucket|Paxtor|Quorate|\$)/;
 
 export function SupervisionView(): JSX.Element {
   const { cluster, chosen, short } = useDashboard();
-  const { value, problem } = usePolled<TreesResponse>('trees', TREES_MS);
-  const nodes = value?.nodes.filter(({ node }) => chosen['node'] === undefined || node === chosen['node']) ?? [];
+  const polled = usePolled<TreesResponse>('trees', TREES_MS);
+  const nodes = polled.value?.nodes.filter(({ node }) => chosen['node'] === undefined || node === chosen['node']) ?? [];
   const isAll = chosen['all'] !== undefined;
   const hasExits = (node: string): boolean => eventsOn(cluster.nodes, node).some(({ kind }) => kind === 'child');
   const { all: _all, ...others } = chosen;
@@ -43,17 +44,20 @@ export function SupervisionView(): JSX.Element {
           </a>
         }
       >
-        {problem !== null && <p class="bad">{problem}</p>}
-        {nodes.map(({ node, trees }) => (
-          <NodeTrees
-            key={node}
-            node={node}
-            trees={trees}
-            isAll={isAll}
-            isOpen={nodes.length <= OPEN_MAX || node === cluster.seenFrom || hasExits(node)}
-            events={eventsOn(cluster.nodes, node)}
-          />
-        ))}
+        <Loaded polled={polled}>
+          {() =>
+            nodes.map(({ node, trees }) => (
+              <NodeTrees
+                key={node}
+                node={node}
+                trees={trees}
+                isAll={isAll}
+                isOpen={nodes.length <= OPEN_MAX || node === cluster.seenFrom || hasExits(node)}
+                events={eventsOn(cluster.nodes, node)}
+              />
+            ))
+          }
+        </Loaded>
       </Card>
       <Crashes nodes={cluster.nodes} />
     </>
@@ -72,9 +76,11 @@ interface NodeTreesProps {
 }
 
 function NodeTrees({ node, trees, isAll, isOpen, events }: NodeTreesProps): JSX.Element {
+  // After the first render, only the user opens and closes the trees.
+  const [startsOpen] = useState(isOpen);
   const shown = (trees ?? []).filter((tree) => isAll || !isSystemTree(tree));
   return (
-    <details class="trees" open={isOpen}>
+    <details class="trees" open={startsOpen}>
       <summary>
         <NodeLink node={node} /> <span class="soft">{shown.map((tree) => tree.name ?? tree.runs).join(', ')}</span>
       </summary>
@@ -117,6 +123,7 @@ function TreeRow({ branch, events, supervisor, node }: TreeRowProps): JSX.Elemen
   const { id, pid, child, name, runs, kind, state, mailbox, children, more } = branch;
   const exits = events.filter((one) => one.kind === 'child' && one.supervisor === supervisor && one.child === child);
   const last = supervisor === null ? undefined : exits.at(-1);
+  const times = exits.reduce((sum, one) => sum + one.times, 0);
   const label = child ?? name ?? runs;
   const shown = shownOf(children);
   const left = children.length - shown.length + more;
@@ -131,14 +138,14 @@ function TreeRow({ branch, events, supervisor, node }: TreeRowProps): JSX.Elemen
         {last !== undefined && (
           <span class="bad" title={last.text}>
             {' '}
-            exited {exits.length === 1 ? 'once' : `${exits.length} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
+            exited {times === 1 ? 'once' : `${times} times`}, {duration(cluster.nowAtMs - last.atMs)} ago
           </span>
         )}
       </span>
       {(children.length > 0 || more > 0) && (
         <ul>
           {shown.map((one, i) => (
-            <TreeRow key={one.id ?? `${one.child} ${i}`} branch={one} events={events} supervisor={pid} node={node} />
+            <TreeRow key={one.child ?? one.id ?? i} branch={one} events={events} supervisor={pid} node={node} />
           ))}
           {left > 0 && (
             <li>
@@ -153,13 +160,20 @@ function TreeRow({ branch, events, supervisor, node }: TreeRowProps): JSX.Elemen
 
 function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.Element {
   const { cluster } = useDashboard();
-  const crashes = mergeEvents(nodes, CRASHES_MAX, 'crash');
+  // A crash that repeats keeps its place, because moving its element would end a selection in it.
+  const [order] = useState(() => new Map<string, number>());
+  const latest = mergeEvents(nodes, Infinity, 'crash');
+  for (const identity of latest.map(identityOf).toReversed()) order.set(identity, order.get(identity) ?? order.size);
+  const placeOf = (one: MergedEvent): number => order.get(identityOf(one)) ?? 0;
+  const crashes = latest.toSorted((a, b) => placeOf(b) - placeOf(a));
+  const listed = crashes.reduce((sum, { times }) => sum + times, 0);
+  const counted = nodes.flatMap(({ report }) => report?.threads ?? []).reduce((sum, { crashed }) => sum + crashed, 0);
   return (
-    <Card title="Recent crashes" note={crashes.length === 0 ? '' : `${crashes.length}`} wide={5}>
+    <Card title="Recent crashes" note={crashes.length === 0 ? '' : count(listed)} wide={5}>
       {crashes.length === 0 && <Empty>No recent crashes.</Empty>}
       <ol class="crashes">
         {crashes.map((one) => (
-          <li key={`${one.node} ${one.number}`}>
+          <li key={identityOf(one)}>
             <details>
               <summary>
                 <b class="bad">{one.subject}</b> <span class="mono">{one.text}</span>
@@ -169,11 +183,24 @@ function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.El
                   {duration(cluster.nowAtMs - one.atMs)} ago
                 </span>
               </summary>
-              <pre class="stack">{one.stack.length === 0 ? 'No stack trace is available.' : one.stack.join('\n')}</pre>
+              <Trace crash={one} />
             </details>
           </li>
         ))}
       </ol>
+      {counted > listed && (
+        <Truncated>The running nodes have had {count(counted)} crashes since they started.</Truncated>
+      )}
     </Card>
+  );
+}
+
+/** It keeps the first trace, because replacing the text would end a selection in it. */
+function Trace({ crash: { stack, causes } }: { readonly crash: NodeEvent }): JSX.Element {
+  const [lines] = useState([...stack, ...causes.map((cause) => `Caused by: ${cause}`)]);
+  return (
+    <pre class="stack" tabIndex={0}>
+      {lines.join('\n') || 'No stack trace is available.'}
+    </pre>
   );
 }

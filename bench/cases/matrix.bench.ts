@@ -1,0 +1,131 @@
+/** Every everyday call in every mode, on three instances with default options. */
+import { join } from 'node:path';
+import type { QuorateOptions } from '../../kv/index.ts';
+import type { BenchCase, Ratio, Samples, Size, Unit, Variant } from '../case.ts';
+import { createDirectory } from '../load/directory.ts';
+import { forkEmpty, type Instance } from '../load/instances.ts';
+import { CALLERS } from '../load/levels.ts';
+import { missingPostgres, startPool, startPostgres } from '../load/postgres.ts';
+import { DURABLE, freePort, missingRedis, startRedis } from '../load/redis.ts';
+import { PLAIN_COUNTS, WORKLOAD_NAMES, type WorkloadName } from '../load/workloads.ts';
+
+const INSTANCES = 3;
+const WARMUP_MS = 2000;
+const MEASURE_MS = 1000;
+const ALONE_MS = 300;
+
+export const MODES = ['local', 'peers', 'Postgres', 'Redis'] as const;
+export const PLAIN = 'plain Postgres';
+
+type Mode = (typeof MODES)[number];
+
+async function optionsOf(mode: Mode, count: number): Promise<QuorateOptions[]> {
+  const [directory, each] = [createDirectory(), Array.from({ length: count })];
+  if (mode === 'peers') {
+    const peers = await Promise.all(each.map(async () => `127.0.0.1:${await freePort()}`));
+    return peers.map((_, i) => ({ peers, cookie: 'bench', dataDir: join(directory, `${i}`) }));
+  }
+  if (mode === 'local') return each.map(() => ({ local: true, dataDir: directory }));
+  const servers = mode === 'Redis' ? await Promise.all([1, 2, 3].map(() => startRedis(DURABLE))) : [];
+  for (const { client } of servers) client.disconnect();
+  const redis = servers.map(({ port }) => `redis://127.0.0.1:${port}`);
+  const options = mode === 'Redis' ? { redis } : { postgres: await startPostgres() };
+  return each.map(() => options);
+}
+
+interface Started {
+  readonly instance: Instance;
+  /** The workloads that it has. */
+  readonly names: readonly WorkloadName[];
+}
+
+async function startOurs(mode: Mode, count: number): Promise<Started[]> {
+  const start = async (options: QuorateOptions): Promise<Started> => {
+    const instance = forkEmpty();
+    return { instance, names: await instance.startWorkloads(options) };
+  };
+  return Promise.all((await optionsOf(mode, count)).map(start));
+}
+
+async function startPlain(count: number): Promise<Started[]> {
+  const pool = await startPool(PLAIN_COUNTS);
+  await pool.end();
+  const start = async (): Promise<Started> => {
+    const instance = forkEmpty();
+    return { instance, names: await instance.startPlainWorkloads(pool.options.connectionString as string) };
+  };
+  return Promise.all(Array.from({ length: count }, start));
+}
+
+/** Spreads the callers evenly, and resolves to the rate of all instances together. */
+async function rateOf(size: Size, all: readonly Started[], name: WorkloadName, callers: number): Promise<number> {
+  const drive = (lengthMs: number): Promise<{ readonly rate: number }[]> =>
+    Promise.all(all.map(({ instance }, i) => instance.drive(name, Math.floor((callers + i) / all.length), lengthMs)));
+  await drive(size.of(WARMUP_MS, 0));
+  return (await drive(size.of(MEASURE_MS, 0))).reduce((sum, { rate }) => sum + rate, 0);
+}
+
+async function measureAll(size: Size, all: readonly Started[]): Promise<Samples> {
+  const [{ instance, names }] = all as [Started];
+  const samples: Record<string, number[]> = {};
+  for (const name of names) {
+    samples[`rate@${name}`] = [await rateOf(size, all, name, size.smoke ? INSTANCES : CALLERS)];
+    samples[`p50@${name}`] = [(await instance.drive(name, 1, size.of(ALONE_MS, 0))).p50];
+  }
+  return samples;
+}
+
+async function measureGrowth(size: Size, all: readonly Started[]): Promise<Samples> {
+  await rateOf(size, all, 'lock, one key', all.length);
+  const [one, many] = [
+    await rateOf(size, all.slice(0, 1), 'lock, one key', 1),
+    await rateOf(size, all, 'lock, one key', all.length),
+  ];
+  return { 'rate@1': [one], 'rate@8': [many] };
+}
+
+const MISSING = { local: () => null, peers: () => null, Postgres: missingPostgres, Redis: missingRedis };
+
+function variantsOf(modes: readonly Mode[], count: number, measure: typeof measureAll): Variant[] {
+  const countOf = (size: Size): number => (size.smoke ? INSTANCES : count);
+  return [
+    ...modes.map((name): Variant => {
+      return { name, missing: MISSING[name], run: async (size) => measure(size, await startOurs(name, countOf(size))) };
+    }),
+    { name: PLAIN, missing: missingPostgres, run: async (size) => measure(size, await startPlain(countOf(size))) },
+  ];
+}
+
+const toPlain = (of: Mode, figure: string): Ratio => ({ figure, of, to: PLAIN });
+
+export const matrixCases: readonly BenchCase[] = [
+  {
+    name: 'matrix/calls',
+    about: 'everyday calls on three instances: the rate with 64 callers in all, and the latency of a single caller',
+    figures: Object.fromEntries(
+      WORKLOAD_NAMES.flatMap((name): [string, Unit][] => [
+        [`rate@${name}`, 'per_s'],
+        [`p50@${name}`, 'us'],
+      ]),
+    ),
+    variants: variantsOf(MODES, INSTANCES, measureAll),
+    ratios: [
+      ...MODES.flatMap((of) => [
+        toPlain(of, 'rate@update, one key'),
+        toPlain(of, 'rate@lock, one key'),
+        { figure: 'rate@actor, new', of, to: of, toFigure: 'rate@set, new keys' },
+      ]),
+      toPlain('Postgres', 'rate@actor, warm'),
+      toPlain('Postgres', 'p50@actor, warm'),
+    ],
+    passes: 1,
+  },
+  {
+    name: 'matrix/instances',
+    about: 'one lock, with one caller on each of 1 and 8 instances; plain Postgres uses an advisory lock',
+    figures: { 'rate@1': 'per_s', 'rate@8': 'per_s' },
+    variants: variantsOf(['Postgres'], 8, measureGrowth),
+    ratios: [{ figure: 'rate@8', of: 'Postgres', to: 'Postgres', toFigure: 'rate@1' }, toPlain('Postgres', 'rate@8')],
+    passes: 1,
+  },
+];

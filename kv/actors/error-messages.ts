@@ -1,0 +1,104 @@
+/** The errors of durable actors, in the format of runtime/error-messages.ts. */
+import { storeErrorFactory, type StoreErrorFactory } from '../errors.ts';
+
+export const ACTOR_ERRORS = {
+  actor_constructed: ['invalid_value', 'An actor cannot be created with new. Use actors(type, <name>).get(key).'],
+  actor_outside_call: [
+    'invalid_value',
+    '<actor>: <operation> is available only while a method or onActivate runs. Await the work that uses it.',
+  ],
+  actor_state_too_large: [
+    'invalid_value',
+    '<actor>: state and timers exceed <limit> bytes, mostly in <path>. The call was rolled back. Keep what grows in this.storage.',
+  ],
+  actor_method_missing: [
+    'no_method',
+    '<actor> runs on <node>, whose class has no method <method>. Deploy a new method everywhere before calling it.',
+  ],
+  actor_state_too_new: [
+    'state_too_new',
+    '<actor> has state version <version>, but the instances know only version <limit>. Deploy a version of the class with that stateVersion.',
+  ],
+  actor_field_migrated: [
+    'state_too_new',
+    '<actor> has lost its field <field> in the onActivate of another version of the class. Deploy that version again, or raise stateVersion and migrate the state.',
+  ],
+  actor_migration_result: [
+    'invalid_value',
+    '<actor>: migrations[<version>] must return the new state, and must not be async.',
+  ],
+  actor_migration_nan: [
+    'invalid_value',
+    '<actor>: migrations[<version>] has computed NaN for <field>. An old state may lack fields that were added later, so give them a default, as in old.bonus ?? 0.',
+  ],
+  actor_hook_nan: [
+    'invalid_value',
+    '<actor>: onActivate has computed NaN for <field> from a field that was added to the class. Give the added field a value first.',
+  ],
+  actor_private_alias: [
+    'invalid_value',
+    '<actor>: <field> refers to a part of the initial state, so its changes would be lost. Make it a getter.',
+  ],
+  actor_version_not_static: ['invalid_value', '<actor>: write static before stateVersion and migrations.'],
+  actor_key_reused: [
+    'key_reused',
+    '<call> did not run, because its idempotencyKey was used with other arguments. Use one key for each request.',
+  ],
+  actor_not_durable: [
+    'stopped',
+    '<actor> ended before its earlier calls were durable, so this operation was not started. The method runs again.',
+  ],
+  actor_calls_overloaded: [
+    'overloaded',
+    'Too many actor calls are in flight on <node>, so this call was refused. Await some calls before you start more.',
+  ],
+  actor_cycle: ['call_cycle', 'This call would wait for itself: <cycle>. Pass the data along, or send a message.'],
+  actor_overloaded: ['overloaded', '<actor> already has <limit> waiting calls. Retry later, or raise queueMax.'],
+  actor_backlog_full: [
+    'overloaded',
+    '<actor> already has <limit> waiting messages, so this one was refused. Look for a parked message, or raise backlogMax.',
+  ],
+  actor_item_too_large: [
+    'invalid_value',
+    '<operation>: the <what> exceeds <limit> bytes. Split it, or store it elsewhere.',
+  ],
+  actor_call_too_large: [
+    'invalid_value',
+    '<call> has written more than <limit> bytes of rows, events and messages. Split the work over several calls.',
+  ],
+  actor_read_only: [
+    'invalid_value',
+    '<call> is read-only, so it cannot use <operation>. Send the actor a message, or remove the method from readOnly.',
+  ],
+  actor_method_stuck: ['timeout', '<call> did not finish within <limit> ms.'],
+  actor_page_missing: [
+    'rows_replaced',
+    'The rows of <actor> were replaced while they were being read. If this persists, the store has lost some of them.',
+  ],
+  actor_cursor_too_old: [
+    'cursor_too_old',
+    '<actor> no longer has the events that follow this cursor, or the cursor is that of another actor. Get its state and a new cursor from snapshot().',
+  ],
+  actor_transaction_mode: [
+    'invalid_value',
+    '<operation>: options.transaction needs Postgres mode, and this node runs in another mode.',
+  ],
+  actor_transaction_database: [
+    'invalid_value',
+    "<operation>: options.transaction is connected to a database that does not have this node's data. Use the database of the option postgres.",
+  ],
+  actor_claimed: ['lock_lost', 'Another activation has claimed <actor>.'],
+  actor_call_forgotten: ['too_old', '<call> may have run, but its result is no longer stored. It was not run again.'],
+  actor_call_timeout: [
+    'timeout',
+    '<call> got no reply within <timeoutMs> ms and may have taken effect. The actor is busy, or there is no quorum.',
+  ],
+  actor_no_host: [
+    'timeout',
+    '<call> found no host within <timeoutMs> ms. No reachable instance hosts this type, or there is no quorum.',
+  ],
+  actor_call_aborted: ['aborted', 'The wait for <call> was aborted.'],
+  actor_call_stopped: ['stopped', 'This node stopped before <call> got its reply.'],
+} as const;
+
+export const actorError: StoreErrorFactory<typeof ACTOR_ERRORS> = storeErrorFactory(ACTOR_ERRORS);

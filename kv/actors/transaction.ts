@@ -1,0 +1,87 @@
+/** One run of an actor's method, which is also the async context of the code that the method starts. */
+import { outputGates, type OutputGate } from '../calls/output-gate.ts';
+import type { SortKey } from '../order.ts';
+import { actorError } from './error-messages.ts';
+import type { Outgoing } from './entry.ts';
+import type { PathStep } from './messages.ts';
+import type { ActorTimer } from './record.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** Calls that are not awaited can form a chain of any length. */
+const PATH_MAX = 32;
+const WRITTEN_BYTES_MAX: number = 16 << 20;
+/** The size of a row, an event or a message without its contents. */
+const ITEM_BYTES = 64;
+
+export interface TransactionOwner {
+  /** Returns null if the calls that have finished are durable. */
+  whenDurable(isRunning: boolean): Promise<void> | null;
+}
+
+/** Asks another actor whether it waits for the first step of the path. Rejects with `call_cycle` if it does. */
+export type Probe = (path: readonly PathStep[]) => Promise<unknown>;
+
+/** What a method has written besides its state and its timers. */
+export interface Writes {
+  readonly rows: Map<SortKey, string | null>;
+  readonly events: string[];
+  readonly sends: Outgoing[];
+  bytes: number;
+}
+
+export class Transaction implements OutputGate {
+  readonly owner: TransactionOwner;
+  readonly callId: string;
+  readonly label: string;
+  readonly method: string;
+  /** The calls of other actors that have led to this one, outermost first. */
+  readonly path: readonly PathStep[];
+  timers: readonly ActorTimer[];
+  writes: Writes | null = null;
+  /** What a read-only method sees. */
+  snapshot: Snapshot | null = null;
+  /** Whether it runs for a message or a timer, which the store has already accepted. */
+  isStored = false;
+  isDestroying = false;
+  isRunning = true;
+  /** The calls to other actors whose replies the method is waiting for, with the labels of those actors. */
+  awaited: Map<Probe, string> | null = null;
+  #step: PathStep | null = null;
+
+  constructor(
+    owner: TransactionOwner,
+    { callId, method, path }: Pick<Transaction, 'callId' | 'method' | 'path'>,
+    label: string,
+    timers: readonly ActorTimer[],
+  ) {
+    this.owner = owner;
+    this.callId = callId;
+    this.label = label;
+    this.method = method;
+    this.path = path;
+    this.timers = timers;
+  }
+
+  /** Extends a path by this transaction. By default, the result is the path of the calls that it makes. */
+  extend(nowMs: number, path: readonly PathStep[] = this.path.slice(1 - PATH_MAX)): readonly PathStep[] {
+    return [...path, (this.#step ??= { callId: this.callId, label: this.label, sinceMs: nowMs })];
+  }
+
+  whenOpen(): Promise<void> | null {
+    return this.snapshot === null ? this.owner.whenDurable(this.isRunning) : null;
+  }
+
+  /** Makes room for one more item. @throws `invalid_value` */
+  write(bytes: number): Writes {
+    const writes = (this.writes ??= { rows: new Map(), events: [], sends: [], bytes: 0 });
+    if (writes.bytes + ITEM_BYTES + bytes > WRITTEN_BYTES_MAX)
+      throw actorError('actor_call_too_large', 'not-applied', { call: this.label, limit: WRITTEN_BYTES_MAX });
+    writes.bytes += ITEM_BYTES + bytes;
+    return writes;
+  }
+}
+
+/** The transaction that the running code belongs to. It may have ended. */
+export function currentTransaction(): Transaction | undefined {
+  return outputGates.getStore() as Transaction | undefined;
+}

@@ -1,0 +1,80 @@
+/**
+ * Creates the row of a namespace, or moves its registers from the table of format 1 in one transaction. The
+ * instance does this itself, because only it can compute sort keys. The old tables stay for the other namespaces.
+ */
+import { sortKeyOfRegister } from '../register-order.ts';
+import type { Query } from './client.ts';
+import { postgresError } from './error-messages.ts';
+import { CLOCK, LOCATION } from './functions.ts';
+import { beginTurn } from './schema.ts';
+import { fromBase64, listOf, quoteName } from './sql.ts';
+import { FORMAT, SEQUENCE } from './tables.ts';
+
+/** With the default lease, an instance of format 1 writes every 3 s. */
+const QUIET_MS = 4000;
+const MOVED_AT_ONCE = 2000;
+/** This bounds the memory for the keys, and the time that one statement takes to copy the values. */
+const BYTES_AT_ONCE = 1 << 20;
+
+/** After a rejection, the connection must be closed. */
+export async function prepareNamespace(query: Query, schema: string, namespace: string): Promise<void> {
+  const own = `namespace = '${namespace}'`;
+  const current = `SELECT FROM ${quoteName(schema)}.quorate_namespaces WHERE ${own} AND format >= ${FORMAT}`;
+  if ((await query(current)).length > 0) return;
+  await beginTurn(query, `${quoteName(schema)}, pg_temp`, namespace);
+  // The old counter is the time of the last write. The planner's settings do not rely on statistics of the old table.
+  const [found] = await query<{ format: string; quiet: string }>(
+    `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') IN ('off', 'local');
+     SET LOCAL enable_seqscan = off; SET LOCAL enable_nestloop = off; SET LOCAL jit = off;
+     INSERT INTO quorate_namespaces (namespace, counter, generation, format) VALUES ('${namespace}', 0, ${CLOCK}, 0)
+     ON CONFLICT DO NOTHING;
+     SELECT format::text, (abs(${CLOCK} - counter) >= ${1000 * QUIET_MS})::text AS quiet
+     FROM quorate_namespaces WHERE ${own} FOR UPDATE`,
+  );
+  const format = Number(found?.format);
+  if (format >= FORMAT) return void (await query('COMMIT'));
+  // The migration locks the former version out, so a single new instance would take down a running fleet.
+  if (found?.quiet !== 'true') throw postgresError('postgres_former_running', {});
+  if (format > 0) await moveRegisters(query, namespace);
+  await recordServer(query, namespace);
+  // An old instance that was paused finds the counter lower than before, and so trusts no read of the emptied table.
+  await query(
+    `UPDATE quorate_namespaces SET format = ${FORMAT}, counter = 0, counter_copy = 0,
+       base = greatest(counter, ${CLOCK}) - nextval('${SEQUENCE}') WHERE ${own};
+     COMMIT`,
+  );
+}
+
+async function recordServer(query: Query, namespace: string): Promise<void> {
+  await query(
+    `DELETE FROM quorate_servers WHERE namespace = '${namespace}';
+     INSERT INTO quorate_servers VALUES ('${namespace}', ${LOCATION}, pg_postmaster_start_time(), 0, 0, 0, 0)`,
+  );
+}
+
+async function moveRegisters(query: Query, namespace: string): Promise<void> {
+  const own = `namespace = '${namespace}'`;
+  for (let after = ''; ;) {
+    const rows = await query<{ id: string; key: string }>(
+      `SELECT encode(id, 'base64') AS id, encode(key, 'base64') AS key FROM (
+         SELECT *, sum(bytes) OVER (ORDER BY id) - bytes AS before FROM (
+           SELECT id, key, octet_length(key) + coalesce(octet_length(value), 0) AS bytes FROM quorate_registers
+           WHERE ${own} AND id > decode('${after}', 'base64') ORDER BY id LIMIT ${MOVED_AT_ONCE}) found) sized
+       WHERE before < ${BYTES_AT_ONCE} ORDER BY sized.id`,
+    );
+    const last = rows.at(-1);
+    if (last === undefined) break;
+    const ids = listOf(rows.map(({ key }) => sortKeyOfRegister(fromBase64(key))));
+    await query(
+      `WITH moved AS (
+         DELETE FROM quorate_registers WHERE ${own} AND id > decode('${after}', 'base64') AND id <= decode('${last.id}', 'base64')
+         RETURNING *
+       ), numbered AS (SELECT row_number() OVER (ORDER BY id) AS place, * FROM moved)
+       INSERT INTO quorate_values SELECT namespace, decode(item, 'base64'), version, 0, key, value
+       FROM numbered JOIN unnest(string_to_array(${ids}, ',')) WITH ORDINALITY AS n (item, place) USING (place)
+       WHERE value IS NOT NULL`,
+    );
+    after = last.id;
+  }
+  await query(`DELETE FROM quorate_writers WHERE ${own}`);
+}

@@ -1,0 +1,163 @@
+/** `quorate actors` and `quorate parked` read and repair durable actors. Only `call` needs a running instance. */
+import { hostname, userInfo } from 'node:os';
+import { text } from 'node:stream/consumers';
+import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
+import type { Address } from '../../actors/addresses.ts';
+import { listParked, type ParkedMessage } from '../../actors/mail/parked.ts';
+import { labelOf } from '../../actors/messages.ts';
+import { actorIn, assertActorKey, HEAD_BYTES, stateVersionOf, type StoredActor } from '../../actors/record.ts';
+import type { Repair } from '../../actors/repair.ts';
+import { headsOf } from '../../actors/stored-actors.ts';
+import { StoreError } from '../../errors.ts';
+import { decodeValue } from '../../key.ts';
+import { hostsOf, inspectActor, listActorTypes, listRows, type InspectedActor } from '../admin/actors.ts';
+import { asTyped, parseJson, parseTyped, toJson } from '../admin/json.ts';
+import { callActor, repairActor, replacement } from '../admin/repairs.ts';
+import type { DataCommand } from './commands.ts';
+import { CommandError, EXIT_CODES } from './exit-codes.ts';
+import { withGuest } from './guest.ts';
+import { printEach, printJson, printLines, printNotice } from './print.ts';
+
+type Action = (at: Scheduler, command: DataCommand, address: Address) => Promise<unknown>;
+
+const json = (value: unknown): string => JSON.stringify(toJson(value));
+const timeOf = (ms: number): string => new Date(ms).toISOString();
+const refused = (message: string): CommandError => new CommandError('refused', message);
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  async 'actors types'(at, command) {
+    const types = await listActorTypes(at);
+    if (command.json) printLines(types.map(json));
+    else if (types.length === 0) printNotice('There are no actors.');
+    else
+      printLines(
+        types.map(({ type, hosts }) => `${type}: ${hosts.length === 0 ? 'no host' : `hosted by ${hosts.join(', ')}`}`),
+      );
+  },
+  'actors list': (at, { json: isJson, after, limit }, { type, key: prefix }) =>
+    printEach(headsOf(at, type, { prefix, after }, HEAD_BYTES), limit, ([key]) => (isJson ? json({ key }) : key)),
+  'actors export': (at, { after, limit }, { type, key: prefix }) =>
+    printEach(headsOf(at, type, { prefix, after }, Infinity), limit, ([key, head]) => {
+      const stored = actorIn(head) as StoredActor;
+      return json({ key, stateVersion: stateVersionOf(stored), state: decodeValue(stored.state) });
+    }),
+  async 'actors show'(at, command, address) {
+    const actor = await inspectActor(at, address);
+    if (!actor.exists && actor.node === null && actor.inbox.length === 0)
+      throw refused(`${labelOf(address.type, address.key)} does not exist.`);
+    if (command.json) printJson(toJson(actor));
+    else printLines(describeActor(actor));
+  },
+  'actors rows': (at, { json: isJson, limit }, address) =>
+    printEach(listRows(at, address), limit, ([, row]) =>
+      isJson ? json(row) : `${row.collection} ${json(row.key)}: ${json(row.value)}`,
+    ),
+  async 'actors call'(at, command, address) {
+    const [, , method = '', ...args] = command.args;
+    const label = labelOf(address.type, address.key, method);
+    if (method.startsWith('<')) throw refused(`${label} is not a method.`);
+    if ((await hostsOf(at, address.type)).length === 0)
+      throw refused(`No running instance hosts ${address.type}. Start one.`);
+    const result = await callActor(at, address, method, args.map(parseTyped)).catch((error: unknown) => {
+      throw error instanceof StoreError ? error : refused(`${label} threw: ${messageOf(error)}`);
+    });
+    if (command.json) printJson(toJson(result ?? null));
+    else if (result !== undefined) printLines([asTyped(result)]);
+  },
+  async 'actors replace'(at, command, address) {
+    const [, , state = ''] = command.args;
+    const value = parseJson(state === '-' ? await text(process.stdin) : state);
+    const etag = (command.etag ?? '').trim().toLowerCase();
+    await repair(
+      at,
+      command,
+      address,
+      replacement(address, value, etag),
+      'has changed since it was read, or has no state. Read it again with quorate actors show',
+    );
+  },
+  'actors destroy': (at, command, address) => repair(at, command, address, { kind: 'destroy' }, 'does not exist'),
+  async 'parked list'(at, command) {
+    const [type, key] = command.args;
+    async function* all(): AsyncGenerator<ParkedMessage & { readonly type: string }> {
+      for (const one of type === undefined ? await listActorTypes(at) : [{ type }])
+        for await (const message of listParked(at, one.type, key)) yield { type: one.type, ...message };
+    }
+    const count = await printEach(all(), command.limit, (message) => {
+      const error = messageOf(message.error);
+      if (command.json) return json({ ...message, error, parkedAt: message.parkedAt.toISOString() });
+      const { id, method, args, attempts, isBlocking } = message;
+      return `${id} ${labelOf(message.type, message.key, method)} ${json(args)}, ${attempts} attempts${isBlocking ? ', blocks later messages' : ''}: ${error}`;
+    });
+    if (count === 0 && !command.json) printNotice('There are no parked messages.');
+  },
+  'parked retry': (at, command, address) => unpark(at, command, address, 'retry'),
+  'parked discard': (at, command, address) => unpark(at, command, address, 'discard'),
+};
+
+export function runActorsCommand(command: DataCommand): Promise<number> {
+  const [type, key = ''] = command.args;
+  return withGuest(command, async ({ node: { scheduler: at } }) => {
+    assertActorKey('actors', key);
+    const types = type === undefined ? null : (await listActorTypes(at)).map((one) => one.type);
+    if (types?.includes(type as string) === false)
+      throw refused(`There is no actor type ${type}. The types are: ${types.join(', ') || 'none'}.`);
+    await ACTIONS[`${command.command} ${command.action}`]?.(at, command, { type: type ?? '', key });
+    return EXIT_CODES.ok.code;
+  });
+}
+
+function unpark(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {
+  const id = (command.args[2] ?? '').trim().toLowerCase();
+  return repair(at, command, address, { kind, id }, `has no parked message ${id}`);
+}
+
+async function repair(
+  at: Scheduler,
+  command: DataCommand,
+  address: Address,
+  change: Repair,
+  otherwise: string,
+): Promise<void> {
+  const label = labelOf(address.type, address.key);
+  if (!(await repairActor(at, address, { ...change, by: `${userName()}@${hostname()}` })))
+    throw refused(`${label} ${otherwise}.`);
+  const done = {
+    replace: 'Replaced the state of',
+    destroy: 'Destroyed',
+    retry: 'Retrying the message of',
+    discard: 'Discarded the message of',
+  };
+  if (command.json) printJson({ ...address, action: change.kind });
+  else printLines([`${done[change.kind]} ${label}.`]);
+}
+
+/** The user of a container often has no name. */
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return `uid ${process.getuid?.()}`;
+  }
+}
+
+function describeActor({ type, key, node, state, timers, inbox, hasMoreInbox }: InspectedActor): string[] {
+  return [
+    `${labelOf(type, key)}: ${node === null ? 'asleep' : `active on ${node}`}`,
+    ...(state === null
+      ? ['no stored state']
+      : [
+          `state (version ${state.version}, etag ${state.etag}):`,
+          ...JSON.stringify(toJson(state.value), null, 2).split('\n'),
+        ]),
+    ...timers.map(
+      ({ name, method, args, dueMs, failures }) =>
+        `timer ${name}: ${method} ${json(args)} at ${timeOf(dueMs)}${failures > 0 ? `, ${failures} failures` : ''}`,
+    ),
+    ...inbox.map(
+      ({ id, status, method, args, dueMs }) =>
+        `message ${id} (${status}${dueMs ? `, due ${timeOf(dueMs)}` : ''}): ${method} ${json(args)}`,
+    ),
+    ...(hasMoreInbox ? ['More messages follow.'] : []),
+  ];
+}

@@ -1,0 +1,29 @@
+/** The admission of actors when those in memory are busy and cannot leave. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Capacity, type Resident } from '../../../kv/actors/capacity.ts';
+import type { Env } from '../../../runtime/index.ts';
+
+test('a stall opens the reserve, and what does not fit into it is refused', () => {
+  const timers: (() => void)[] = [];
+  const setTimer: Env['setTimer'] = (_ms, fire) => (timers.push(fire), { cancel: () => undefined });
+  // The limit is 10 MB, and the reserve ends at 18 MB. Each actor counts as 4 MB.
+  const capacity = new Capacity({ setTimer } as Env, 40e6);
+  const events: string[] = [];
+  const claiming: Resident[] = [];
+  const finishClaims = (): void => {
+    for (let actor; (actor = claiming.shift()) !== undefined;) capacity.onUsed(actor, 0, 2e6);
+  };
+  const call = (name: string, isNested = false): void => {
+    const actor = { retire: () => undefined };
+    const activate = (): Resident => (events.push(name), claiming.push(actor), actor);
+    capacity.admit({ activate, refuse: () => events.push(`not ${name}`) }, isNested);
+    finishClaims();
+  };
+  for (const name of 'abcde') call(name);
+  call('nested', true);
+  assert.deepEqual(events, ['a', 'b', 'c', 'nested']);
+  for (const fire of timers) fire();
+  finishClaims();
+  assert.deepEqual(events.slice(4), ['d', 'not e']);
+});

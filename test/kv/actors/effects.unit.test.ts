@@ -1,0 +1,122 @@
+/** Nothing leaves an actor on the strength of an earlier call that is not durable. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { actorIn, actorKey } from '../../../kv/actors/record.ts';
+import { registersAt } from '../../../kv/coordination/registers.ts';
+import { Actor, actors, kv, withLock, type Actors } from '../../../kv/index.ts';
+import { decodeValue } from '../../../kv/key.ts';
+import { currentScheduler } from '../../../kv/calls/scheduler.ts';
+import { Exit } from '../../../runtime/index.ts';
+import { sleep } from '../coordination/singletons/kit.ts';
+import { Counter, labels, recordRun, simulateActors, TYPE } from './kit.ts';
+
+let ledgers: Actors<Counter>;
+const ignore = (): undefined => undefined;
+
+/** Each method that starts with `by` announces a payment in another way. */
+class Order extends Actor {
+  state = { isPaid: false };
+
+  pay(isPaid: boolean): void {
+    this.state.isPaid = isPaid;
+  }
+
+  byTimer(): void {
+    this.after('mail', 0, 'mail');
+  }
+
+  async byAwaitedRequest(): Promise<void> {
+    if (!this.state.isPaid) return;
+    this.mail();
+    await sleep(1);
+  }
+
+  byReturnedPromise(): Promise<void> | null {
+    return this.state.isPaid ? this.byAwaitedRequest() : null;
+  }
+
+  byActorCall(): void {
+    if (this.state.isPaid) void ledgers.get('ledger').add().catch(ignore);
+  }
+
+  bySet(): void {
+    if (this.state.isPaid) void kv.set('receipt', 1).then(() => recordRun('set', ''), ignore);
+  }
+
+  byUpdate(): void {
+    if (this.state.isPaid) void kv.update('receipt', () => (recordRun('update', ''), 1)).catch(ignore);
+  }
+
+  byLock(): void {
+    if (this.state.isPaid) void withLock('receipt', () => recordRun('lock', '')).catch(ignore);
+  }
+
+  mail(): void {
+    if (this.state.isPaid) recordRun('mail', '');
+  }
+}
+
+const WAYS = [
+  'byTimer',
+  'byAwaitedRequest',
+  'byReturnedPromise',
+  'byActorCall',
+  'bySet',
+  'byUpdate',
+  'byLock',
+] as const;
+
+for (const way of WAYS)
+  test(`an effect ${way} waits until the call before it is durable`, (t) =>
+    simulateActors(Order, { nodes: 1 }, ({ cluster, subjects }) =>
+      cluster.nodes[0].run(async () => {
+        const order = subjects.get('a');
+        ledgers = actors('ledger', Counter);
+        await ledgers.get('ledger').read();
+        await order.pay(false);
+        await order[way]();
+        await sleep(1000);
+        const release = holdBackWrites(t);
+        const calls = [order.pay(true), order[way]()];
+        await sleep(2000);
+        assert.deepEqual(labels(), []);
+        const stored = await registersAt(currentScheduler()).read(actorKey(TYPE, 'a'));
+        assert.notDeepEqual(decodeValue(actorIn(stored)?.state), { isPaid: true });
+        release();
+        await Promise.all(calls);
+        await sleep(1000);
+        assert.equal(labels().length, 1);
+      }),
+    ));
+
+/** Delays the writes of the actor `a`, and of nothing else. Returns the function that lets them continue. */
+function holdBackWrites(t: TestContext): () => void {
+  const registers = registersAt(currentScheduler());
+  const swap = registers.swap.bind(registers);
+  const held: (() => void)[] = [];
+  const mock = t.mock.method(registers, 'swap', async (...args: Parameters<typeof swap>) => {
+    if (args[0] === actorKey(TYPE, 'a')) await new Promise<void>((resolve) => held.push(resolve));
+    return swap(...args);
+  });
+  return () => {
+    mock.mock.restore();
+    assert.ok(held.length > 0);
+    for (const resume of held) resume();
+  };
+}
+
+test('a call that waits at the gate is never sent if the write before it fails', (t) =>
+  simulateActors(Order, { nodes: 1 }, ({ cluster, subjects }) =>
+    cluster.nodes[0].run(async (self) => {
+      const order = subjects.get('a', { timeoutMs: 500 });
+      ledgers = actors('ledger', Counter);
+      await order.pay(false);
+      await order.byActorCall();
+      const pid = await subjects.pid('a');
+      holdBackWrites(t);
+      await Promise.allSettled([order.pay(true), order.byActorCall()]);
+      self.exit(pid, Exit.kill);
+      await sleep(2000);
+      assert.equal(await ledgers.get('ledger').read(), 0);
+    }),
+  ));

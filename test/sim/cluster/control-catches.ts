@@ -1,0 +1,112 @@
+/**
+ * How each negative control is caught: the violation that the broken rule must cause, and a seed that has shown it. A
+ * change to the timing of the library can shift a seed. The test then searches for another one, and prints it.
+ */
+
+export interface Catch {
+  readonly seed: number;
+  readonly violation: RegExp;
+}
+
+const by = (seed: number, violation: RegExp): Catch => ({ seed, violation });
+
+const LOST_WRITE = /are complete in epoch \d+, and lack|a read of item\d+ \(version \d+\) returns/;
+const DAMAGED_LOG = /"state_unavailable"/;
+const EARLY_GRANT = /was guaranteed another/;
+const OUTLASTS_LEASE = /expired while remainingMs was still positive|has a remainingMs that outlasts its lease/;
+const VERSION_WENT_BACK = /the version of .* went from/;
+const LOST_STATE = /a state was lost|is stale|yielded an older state/;
+
+export const CATCHES: Readonly<Record<string, Catch>> = {
+  'replies-unsynced': by(22, LOST_WRITE),
+  'combined-apart': by(1, /is not linearizable/),
+  'combined-again': by(1, /is not linearizable/),
+  'ignores-failed-sync': by(19, DAMAGED_LOG),
+  'checkpoint-unsynced': by(1, DAMAGED_LOG),
+  'short-log-accepted': by(28, /votes with lost or damaged tables/),
+  'votes-unsaved': by(1, /members have saved their vote/),
+  'acts-before-save': by(1, /has not saved that it is a member/),
+  'ignores-accepted': by(169, /two configurations for one epoch/),
+  'lost-member-votes': by(1, /votes in that epoch again/),
+  'outdated-member-votes': by(1, LOST_WRITE),
+  'memory-stays-complete': by(1, /votes with lost or damaged tables/),
+  'skips-last-changes': by(14, LOST_WRITE),
+  'keeps-old-tables': by(8, LOST_WRITE),
+  'skips-idle-buckets': by(8, LOST_WRITE),
+  'one-source': by(1, LOST_WRITE),
+  'shrinks-without-transfer': by(5, LOST_WRITE),
+  'restarts-too-early': by(60, /restarts empty .*, although a member still has data/),
+  'merges-common-keys': by(1, LOST_WRITE),
+  'packs-unchanged': by(1, LOST_WRITE),
+  'mass-unobserved': by(23, /keys that were not erased and purged/),
+  'replies-unauthenticated': by(3, /is not linearizable/),
+  'pages-unsorted': by(3, /a listing is not in key order/),
+  'pages-overrun': by(3, /a listing lacks the key/),
+  'swap-ignores-version': by(1, LOST_STATE),
+  'swap-overwrites': by(1, LOST_STATE),
+  'gaps-hidden': by(3, /neither as a change nor as a gap/),
+  'watches-never-poll': by(7, /has not caught up/),
+
+  'no-margin': by(6, EARLY_GRANT),
+  'wait-from-send': by(20, OUTLASTS_LEASE),
+  'shutdown-hands-over': by(1, /a shutdown has taken the lock/),
+  'deadline-from-reply': by(1, OUTLASTS_LEASE),
+  'expiry-unconditional': by(2, OUTLASTS_LEASE),
+  'renewal-revives': by(1, /has revived an expired lease/),
+  'sleep-unnoticed': by(17, /hold lock \d+ at once/),
+  'own-duration': by(1, EARLY_GRANT),
+  'releases-early': by(7, OUTLASTS_LEASE),
+  'no-forced-write': by(10, /still holds lock \d+ without a request/),
+  'process-continues': by(7, /hold lock \d+ at once/),
+  'global-continues': by(6, /hold global \d+ at once/),
+  'singleton-continues': by(2, /hold singleton \d+ at once/),
+  'suspicion-expires': by(1, EARLY_GRANT),
+  'queue-jumped': by(2, /got the lock before the earlier request/),
+  'waiters-sleep': by(2, /all locks are free, but these requests wait/),
+  'stay-unreserved': by(10, /with the token of|had a higher token/),
+  'stay-unrecalled': by(1, /was told that a free lock is held/),
+  'stay-forgets-holder': by(1, /lock_lost|hold lock \d+ at once|was guaranteed another/),
+  'guards-forgotten': by(1, /wrote with token \d+ after a write with/),
+  'restarts-at-once': by(19, EARLY_GRANT),
+
+  'replies-before-write': by(1, LOST_STATE),
+  'ownership-unchecked': by(37, LOST_STATE),
+  'claims-from-member': by(9, /is stale/),
+  'reads-without-lease': by(14, /is stale/),
+  'results-not-stored': by(1, /a call was applied twice/),
+  'effects-before-write': by(26, LOST_STATE),
+  'wakeups-not-adopted': by(95, /timer \d+ has not run/),
+  'pages-without-epoch': by(119, /the (?:history|events) of \w+ do(?:es)? not match|rows_replaced/),
+  'taken-not-stored': by(13, /the credit of \w+ was booked twice/),
+  'sends-survive-throw': by(2, /was rolled back, but has an entry/),
+  'prepared-delivered': by(1, /the credit of \w+ was booked twice|has only a credit/),
+  'first-notice-trusted': by(3, /has overtaken/),
+  'pages-not-swept': by(1, /the page .* is left/),
+
+  'postgres-locks-unordered': by(7, /transactions have deadlocked/),
+  'postgres-checks-before-lock': by(1, /the condition of the write .* did not hold/),
+  'postgres-version-before-lock': by(1, VERSION_WENT_BACK),
+  'postgres-purges-at-once': by(31, VERSION_WENT_BACK),
+  'postgres-batch-unlimited': by(7, VERSION_WENT_BACK),
+  'postgres-batch-out-of-turn': by(2, /was applied twice/),
+  'postgres-batch-unresolved': by(3, /was reported as not applied/),
+  'postgres-reads-join-late': by(1, /an operation returned/),
+  'postgres-follows-once': by(1, /was not hinted/),
+  'postgres-purges-when-busy': by(10, /tombstones were not purged/),
+  'postgres-versions-continue': by(26, VERSION_WENT_BACK),
+  'postgres-loss-unnoticed': by(62, /did not notice that the database has lost/),
+
+  'redis-no-transfer': by(6, /members are complete but lack/),
+  'redis-shrinks-without-transfer': by(45, /members are complete but lack/),
+  'redis-trusts-at-once': by(7, /a listing lacks|is not linearizable|members are complete but lack/),
+  'redis-follows-foreign': by(3, /a server of another store was used/),
+  'redis-bootstrap-stays': by(20, /not all servers vote after healing/),
+  'redis-sweeps-one': by(12, /garbage was not purged/),
+  'redis-own-successor': by(24, /two configurations in epoch/),
+  'redis-restarts-empty': by(1, /not all servers vote after healing|the store restarted empty/),
+  'redis-restless': by(1, /garbage was not purged|the configuration keeps changing/),
+  'redis-lists-one': by(1, /a listing lacks/),
+  'redis-lists-past-cut': by(4, /a listing lacks/),
+  'redis-lists-partial-index': by(6, /a listing lacks/),
+  'redis-transfer-unindexed': by(7, /a listing lacks/),
+};

@@ -1,0 +1,45 @@
+/** Draws what the customers of the bank ask for. */
+import type { Random } from '../../kv/tools/testing/random.ts';
+import type { Payment, Route } from './account.ts';
+
+const ACTIONS = {
+  transfer: 16,
+  transferSlowly: 4,
+  transferAndThrow: 3,
+  close: 1,
+  /** A send from outside any actor. */
+  send: 8,
+  /** A send with an idempotency key, which other tellers may repeat. */
+  sendWithKey: 3,
+  statement: 5,
+} as const;
+
+export interface Order {
+  readonly action: keyof typeof ACTIONS;
+  /** A statement is about the account `to`. */
+  readonly payment: Payment;
+}
+
+const ROUTES = { direct: 12, delayed: 2, flaky: 2 } as const;
+const DELAY_MS_MAX = 1500;
+
+function pickByWeight<Name extends string>(random: Random, weights: Readonly<Record<Name, number>>): Name {
+  return random.pick(
+    Object.entries<number>(weights).flatMap(([name, weight]) => Array<Name>(weight).fill(name as Name)),
+  );
+}
+
+export function accountKeys(count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `account${i}`);
+}
+
+export function drawOrder(random: Random, id: string, keys: readonly string[]): Order {
+  const action = pickByWeight(random, ACTIONS);
+  const isOutside = action === 'send' || action === 'sendWithKey' || action === 'statement';
+  const route: Route = isOutside
+    ? pickByWeight(random, { ...ROUTES, poisoned: 1 })
+    : pickByWeight(random, { ...ROUTES, relayed: 2 });
+  const [from, to] = [isOutside ? null : random.pick(keys), random.pick(keys)];
+  const delayMs = route === 'delayed' ? 1 + random.below(DELAY_MS_MAX) : 0;
+  return { action, payment: { id, from, to, amount: 1 + random.below(100), route, delayMs } };
+}
