@@ -2,7 +2,7 @@
  * Splits long work into time slices, so that it does not block the event loop. A blocked store thread cannot renew its
  * lease, and its node then loses its locks.
  *
- * - `TimeSlicer` runs synchronous steps for an acceptor, in slices of a fixed length.
+ * - `TimeSlicer` runs synchronous steps for an acceptor or a lock table, in slices of a fixed length.
  * - `awaitSlice` delays the asynchronous code of watches, in slices that grow with the load of the thread.
  */
 import type { Env } from '../../runtime/index.ts';

@@ -9,6 +9,7 @@ import { Follower } from '../../backends/follower.ts';
 import { nameInKey, type RegisterKey, type Registers, type RegisterState } from '../../backends/registers.ts';
 import { asStoreError, noQuorum, unknownOutcome, type StoreError } from '../../errors.ts';
 import { KeyMap } from '../../key-map.ts';
+import { TimeSlicer } from '../../servers/time-slicing.ts';
 import { pause } from '../../waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import type { LeaseWatcher } from '../leases/lease-watcher.ts';
@@ -50,6 +51,7 @@ export class LockTable {
   readonly #leases: LeaseWatcher;
   readonly #signal: AbortSignal;
   readonly #demand: Demand;
+  readonly #slicer: TimeSlicer;
   readonly #queues = new KeyMap<LocalQueue>();
   readonly #scheduled = new Fifo<LocalQueue>();
   readonly #withWaiters = new Set<LocalQueue>();
@@ -69,6 +71,7 @@ export class LockTable {
     this.#leases = leases;
     this.#signal = signal;
     this.#demand = new Demand(env);
+    this.#slicer = new TimeSlicer(env, signal);
     onAbort(signal, () => {
       for (const queue of this.#queues.values()) this.#drop(queue);
     });
@@ -309,26 +312,32 @@ export class LockTable {
     this.#env.endOfTurn(this.#startOperations);
   }
 
-  readonly #startOperations = (): void => {
+  /**
+   * With one voter in memory, an operation ends without I/O, and its end starts the next one. Without time slices,
+   * thousands of requests would be served in one turn, and the timer that renews the lease could not run.
+   */
+  readonly #startOperations = (): void => this.#slicer.each(this.#startable(), (queue) => this.#start(queue));
+
+  *#startable(): Generator<LocalQueue> {
     while (this.#operations < OPERATIONS_MAX && !this.#signal.aborted) {
       const queue = this.#scheduled.shift();
       if (queue === undefined) break;
       // A queue may be dropped while it is scheduled.
-      if (this.#queues.get(queue.key) !== queue) continue;
-      const operation = this.#nextOperation(queue);
-      if (operation === null) {
-        this.#onIdle(queue);
-        continue;
-      }
-      const onEnd = (): void => {
-        this.#operations -= 1;
-        this.#enqueue(queue);
-      };
-      this.#operations += 1;
-      void operation.then(onEnd, (error: unknown) => this.#onFailure(queue, asStoreError(error)).then(onEnd));
+      if (this.#queues.get(queue.key) === queue) yield queue;
     }
     this.#isStartDue = false;
-  };
+  }
+
+  #start(queue: LocalQueue): void {
+    const operation = this.#nextOperation(queue);
+    if (operation === null) return this.#onIdle(queue);
+    const onEnd = (): void => {
+      this.#operations -= 1;
+      this.#enqueue(queue);
+    };
+    this.#operations += 1;
+    void operation.then(onEnd, (error: unknown) => this.#onFailure(queue, asStoreError(error)).then(onEnd));
+  }
 
   /** Starts the operation that the queue needs most, or returns null if it needs none. */
   #nextOperation(queue: LocalQueue): Promise<unknown> | null {
