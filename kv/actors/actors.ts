@@ -18,6 +18,7 @@ import { isServiceExpected, noServiceError } from '../coordination/lock-server/c
 import { registersAt } from '../coordination/registers.ts';
 import { ignoreStoreError } from '../coordination/retry.ts';
 import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
+import { admit } from '../store/capacity.ts';
 import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
 import { channelAt } from './channels.ts';
 import { probeWhileAwaited, PROBE_MS } from './cycles.ts';
@@ -149,8 +150,8 @@ export function actors<A extends Actor>(
     retry: (message) => unpark(definition, 'retry', message),
     discard: (message) => unpark(definition, 'discard', message),
     events: (key, eventsOptions = {}) => streamEvents({ type, key }, eventsOptions) as never,
-    peek: async (key) => (await peek(definition, 'peek', key)).state as ActorState<A> | undefined,
-    snapshot: (key) => peek(definition, 'snapshot', key) as never,
+    peek: (key) => admit(async () => (await peek(definition, 'peek', key)).state as ActorState<A> | undefined),
+    snapshot: (key) => admit(() => peek(definition, 'snapshot', key)) as never,
     scan: (scanOptions = {}) => scanStates(new ClassProfile(definition), scanOptions) as never,
     watch: (key, watchOptions = {}) => watch(definition, key, watchOptions) as AsyncGenerator<ActorState<A>, void>,
     keys: (keysOptions = {}) => listKeys(type, keysOptions),

@@ -91,7 +91,7 @@ export class Committer implements TransactionOwner {
   /** Resolves to whether the host's lease is valid. If not, another host may have changed the actor. */
   async isOwner(): Promise<boolean> {
     const { hold } = this.#host;
-    while (hold.isUnconfirmed) await hold.lease.nextVerdict();
+    while (hold.isUnconfirmed) await hold.nextVerdict();
     return hold.remainingMs() > 0 && !this.#hasEnded;
   }
 

@@ -8,6 +8,7 @@ import { isServiceExpected, noServiceError } from '../coordination/lock-server/c
 import { registersAt } from '../coordination/registers.ts';
 import { encodeValue, unwrapChecked } from '../key.ts';
 import { sortKeyOf } from '../order.ts';
+import { admit } from '../store/capacity.ts';
 import { channelAt } from './channels.ts';
 import { assertItemSize } from './item-size.ts';
 import { actorError } from './error-messages.ts';
@@ -59,7 +60,8 @@ export function createSender(
         call.write(key.length + message.args.length).sends.push({ to: { type, key }, message });
         return STORED_WITH_CALL;
       }
-      const store = (): Promise<void> => courier.send(key, message, backlogMax);
+      const store = (): Promise<void> =>
+        admit((held) => (held.holds(key.length + message.args.length), courier.send(key, message, backlogMax)), at);
       return closedGate()?.then(store) ?? store();
     } catch (error) {
       // A method need not await its sends, so only a throw can keep it from committing without one.

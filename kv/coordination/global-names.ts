@@ -61,7 +61,7 @@ async function register(name: unknown, self: Self): Promise<boolean> {
       throw error;
     });
     if (hold === null) continue;
-    while (hold.isUnconfirmed) await hold.lease.nextVerdict();
+    while (hold.isUnconfirmed) await hold.nextVerdict();
     holdsOf.set(self, (holdsOf.get(self) ?? new KeyMap<LockHold>()).set(key, hold));
     return true;
   } while (await becomesFree(at, key));

@@ -11,6 +11,7 @@ import {
 import type { RegisterKey } from '../backends/registers.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
+import { admit } from '../store/capacity.ts';
 import { within } from '../waiting.ts';
 import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
@@ -107,7 +108,7 @@ async function campaign<T>(name: unknown, value: T, options: LockOptions = {}): 
   let hold: LockHold;
   do {
     hold = (await withAnyOf([options.signal, callerSignal], request)) as LockHold;
-    while (hold.isUnconfirmed) await hold.lease.nextVerdict();
+    while (hold.isUnconfirmed) await hold.nextVerdict();
   } while (hold.state === 'lost');
   unlisten = onAbort(callerSignal, () => hold.abandon());
   if (callerSignal?.aborted === true) hold.abandon();
@@ -128,18 +129,22 @@ function leadershipOf<T>(hold: LockHold, onResign: () => void): Leadership<T> {
 
 /**
  * Resolves to the current leader of an election, or to null if there is none. The read is linearizable. A leader whose
- * node has failed counts until its lease has expired. Rejects with `no_quorum`, `timeout`, `aborted` and
- * `invalid_value`.
+ * node has failed counts until its lease has expired. Rejects with `no_quorum`, `timeout`, `aborted`,
+ * `overloaded` and `invalid_value`.
  *
  * ```ts
  * const current = await leader.current<{ url: string }>('scheduler');
  * console.log(current?.value.url ?? 'no leader');
  * ```
  */
-async function current<T = unknown>(
+function current<T = unknown>(
   name: unknown,
   options: Pick<WaitForLock, 'signal' | 'timeoutMs'> = {},
 ): Promise<LeaderInfo<T> | null> {
+  return admit(() => readLeader<T>(name, options));
+}
+
+async function readLeader<T>(name: unknown, options: WaitForLock): Promise<LeaderInfo<T> | null> {
   const operation = 'leader.current';
   assertValidOptions(operation, options, CURRENT_RULES);
   const key = lockKey(operation, 'leader', name);

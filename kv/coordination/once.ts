@@ -17,6 +17,7 @@ import { assertValidOptions } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
 import type { Hold } from './locks/hold.ts';
 import { assertLockName, WAIT_RULES, type WaitForLock } from './locks/options.ts';
+import { admitWaiter, countWaiter } from './locks/waiters.ts';
 import { runWithLocks } from './locks/with-lock.ts';
 import { log } from './log-messages.ts';
 import { retryUntilAvailable } from './retry.ts';
@@ -25,6 +26,8 @@ import { registersAt } from './registers.ts';
 /** The lock's signal aborted before the function was called, so the caller requests the lock again. */
 const NOT_STARTED = new Error('not started');
 const STUCK_MS = 30_000;
+/** With its signals and its reads, a call takes as much heap as this many calls of `withLock`. */
+const WAITERS_PER_CALL = 3;
 
 /**
  * Runs `fn` once in the whole cluster, for example a migration, and resolves to its result on every node. Concurrent
@@ -43,11 +46,11 @@ const STUCK_MS = 30_000;
  *
  * Waits for a quorum. Rejects like `withLock`; `timeoutMs` and `signal` limit only the time before `fn` starts.
  */
-export async function once<T>(
-  name: unknown,
-  fn: (hold: Hold) => T | PromiseLike<T>,
-  options: WaitForLock = {},
-): Promise<T> {
+export function once<T>(name: unknown, fn: (hold: Hold) => T | PromiseLike<T>, options: WaitForLock = {}): Promise<T> {
+  return admitWaiter(() => runOnce(name, fn, options));
+}
+
+async function runOnce<T>(name: unknown, fn: (hold: Hold) => T | PromiseLike<T>, options: WaitForLock): Promise<T> {
   assertLockName('once', 'name', name, 'once(name, fn)');
   const key = registerKey('once', '$once', 'result', name);
   const lockName = copyTerm(name);
@@ -76,6 +79,7 @@ export async function once<T>(
     };
     return result.value;
   };
+  const leave = countWaiter(at, WAITERS_PER_CALL);
   try {
     for (;;) {
       const stored = await readResult(at, key, waiting.signal);
@@ -100,6 +104,7 @@ export async function once<T>(
     const condition = signal?.aborted === true ? 'once_aborted' : 'once_timed_out';
     throw coordinationError(condition, 'not-applied', { name: describeValue(lockName) }, signal?.reason);
   } finally {
+    leave();
     timer?.cancel();
     unlisten();
     finished.abort();

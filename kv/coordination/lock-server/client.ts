@@ -31,6 +31,9 @@ export interface Channel {
   forget(): void;
 }
 
+/** Channel 0 carries the events of the lease. */
+type AddressedEvent = readonly [channel: number, event: LeaseEvent | ChannelEvent];
+
 interface Opened {
   readonly request: OpenChannel;
   readonly listener: (event: ClientEvent) => void;
@@ -77,7 +80,7 @@ export class ServiceClient {
   #lastId = 0;
 
   constructor(at: Scheduler) {
-    this.lease = new ThreadLease(at.env);
+    this.lease = new ThreadLease(at.env, () => this.#readQueuedEvents());
     this.#at = at;
     this.#server = at.whereis(LOCK_SERVER);
     this.#pid = at.spawn((self) => this.#run(self));
@@ -132,12 +135,18 @@ export class ServiceClient {
 
   async #receiveUntilDown(self: Self, server: Pid): Promise<void> {
     const isServerDown = isDown(self.monitor(server));
-    for (let message; !isServerDown((message = await self.receive()));) {
-      if (!isTuple(message) || typeof message[0] !== 'number' || !hasKind(message[1])) continue;
-      if (message[0] === 0) this.lease.onEvent(message[1] as LeaseEvent);
-      else this.#channels.get(message[0])?.listener(message[1] as ChannelEvent);
-    }
+    for (let message; !isServerDown((message = await self.receive()));) if (isEvent(message)) this.#onEvent(message);
     this.#disconnect('disconnected');
+  }
+
+  #readQueuedEvents(): void {
+    const process = this.#at.find(this.#pid);
+    for (let message; (message = process?.takeFirst(isEvent) ?? null) !== null;) this.#onEvent(message);
+  }
+
+  #onEvent([id, event]: AddressedEvent): void {
+    if (id === 0) this.lease.onEvent(event as LeaseEvent);
+    else this.#channels.get(id)?.listener(event as ChannelEvent);
   }
 
   #disconnect(kind: 'disconnected' | 'closed'): void {
@@ -147,6 +156,10 @@ export class ServiceClient {
 }
 
 const hasKind = object({ kind: isString });
+
+function isEvent(message: unknown): message is AddressedEvent {
+  return isTuple(message) && typeof message[0] === 'number' && hasKind(message[1]);
+}
 
 /**
  * Sends a request to the lock server and resolves to its reply. A call is a channel that closes with its first event,

@@ -7,18 +7,21 @@ import type { LeaseEvent, LossReason } from './messages.ts';
 
 export interface LeaseDependent {
   lose(reason: LossReason): void;
+  onRenewed(): void;
 }
 
 export class ThreadLease {
   times: LeaseTimes = leaseTimes(LEASE_MS_DEFAULT);
   readonly #env: Env;
+  readonly #readEvents: () => void;
   readonly #holds = new Set<LeaseDependent>();
   #deadline: Deadline | null = null;
   #timer: TimerHandle | null = null;
-  #onVerdict: (() => void)[] = [];
 
-  constructor(env: Env) {
+  /** `readEvents` passes the events that have reached the thread to `onEvent` before it returns. */
+  constructor(env: Env, readEvents: () => void) {
     this.#env = env;
+    this.#readEvents = readEvents;
   }
 
   get hasHolds(): boolean {
@@ -34,11 +37,6 @@ export class ThreadLease {
     return this.remainingMs() < this.times.validMs - 2 * this.times.renewMs;
   }
 
-  /** Resolves when the next renewal has arrived, or the holds are lost. */
-  nextVerdict(): Promise<void> {
-    return new Promise((resolve) => this.#onVerdict.push(resolve));
-  }
-
   add(hold: LeaseDependent): void {
     this.#holds.add(hold);
     if (this.#timer === null) this.#armTimer();
@@ -46,7 +44,6 @@ export class ThreadLease {
 
   delete(hold: LeaseDependent): void {
     this.#holds.delete(hold);
-    this.#wake();
   }
 
   onEvent(event: LeaseEvent): void {
@@ -56,21 +53,22 @@ export class ThreadLease {
     const ageMs = Math.max(0, this.#env.systemTime() - event.systemMs);
     this.#deadline = new Deadline(this.#env, event.remainingMs - ageMs);
     this.#armTimer();
-    this.#wake();
+    for (const hold of this.#holds) hold.onRenewed();
   }
 
   /**
    * Sets the timer for the deadline. After this thread was blocked, the timer fires before the thread has read the
-   * renewals that arrived meanwhile, so it waits briefly again before the holds are lost.
+   * renewals that arrived meanwhile, so it waits briefly again before the holds are lost. A renewal may also be queued
+   * behind thousands of grants, so the queued events are read first.
    */
   #armTimer(): void {
     const env = this.#env;
     const waitAgain = (): void => {
-      const timer = env.setTimer(
-        this.times.stopMs / 2,
-        () => env.yieldTurn(() => this.#timer === timer && this.#loseAll()),
-        true,
-      );
+      const decide = (): void => {
+        this.#readEvents();
+        if (this.#timer === timer) this.#loseAll();
+      };
+      const timer = env.setTimer(this.times.stopMs / 2, () => env.yieldTurn(decide), true);
       this.#timer = timer;
     };
     this.#timer?.cancel();
@@ -81,9 +79,5 @@ export class ThreadLease {
     this.#timer?.cancel();
     this.#timer = this.#deadline = null;
     for (const hold of [...this.#holds]) hold.lose('lease_lost');
-  }
-
-  #wake(): void {
-    if (this.#onVerdict.length > 0) for (const resolve of this.#onVerdict.splice(0)) resolve();
   }
 }

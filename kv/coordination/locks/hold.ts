@@ -64,6 +64,8 @@ export class LockHold implements Hold {
   #released: Promise<void> | null = null;
   #onReleased: (() => void) | null = null;
   #work: Promise<unknown> | null = null;
+  #verdict: Promise<void> | null = null;
+  #onVerdict: (() => void) | null = null;
   #onDataSet: ((error: StoreError | null) => void) | null = null;
 
   constructor({ name, token, isExclusive, onLost }: Grant, channel: Channel, lease: ThreadLease, env: Env) {
@@ -92,6 +94,20 @@ export class LockHold implements Hold {
   /** The deadline has passed while this thread was blocked, and it does not know yet whether the lease was renewed. */
   get isUnconfirmed(): boolean {
     return this.#state === 'held' && this.lease.remainingMs() === 0;
+  }
+
+  /** Resolves when the next renewal has arrived, or the hold has ended. */
+  nextVerdict(): Promise<void> {
+    return (this.#verdict ??= new Promise((resolve) => (this.#onVerdict = resolve)));
+  }
+
+  onRenewed(): void {
+    this.#giveVerdict();
+  }
+
+  #giveVerdict(): void {
+    this.#onVerdict?.();
+    this.#verdict = this.#onVerdict = null;
   }
 
   remainingMs(): number {
@@ -160,6 +176,7 @@ export class LockHold implements Hold {
   #close(): void {
     this.#channel.forget();
     this.lease.delete(this);
+    this.#giveVerdict();
     this.#onReleased?.();
     this.#onDataSet?.(this.#errorOf('hold_released'));
   }

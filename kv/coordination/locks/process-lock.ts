@@ -79,7 +79,7 @@ export async function lock(key: unknown, options: LockOptions = {}): Promise<Hol
       const stopWaiting = limitWait(at.env, acquisition, options, reject);
       void (request.granted as Promise<LockHold>).then(resolve, reject).finally(stopWaiting);
     });
-    while (hold.isUnconfirmed) await hold.lease.nextVerdict();
+    while (hold.isUnconfirmed) await hold.nextVerdict();
     if (innerOf(self).alive) return new ReentrantHold(hold, leave);
   } catch (error) {
     void leave();

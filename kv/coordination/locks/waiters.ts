@@ -1,5 +1,5 @@
 /** Bounds the calls of one thread that wait for a lock, so that they cannot exhaust its heap. */
-import { HEAP_BYTES_MAX, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
+import { HEAP_BYTES_MAX, refuseNextTurn, runningScheduler, type Scheduler } from '../../../runtime/internal.ts';
 import { coordinationError } from '../error-messages.ts';
 
 /** A waiting call takes about a quarter of this. */
@@ -9,19 +9,23 @@ const WAITERS_MAX = Math.floor(HEAP_BYTES_MAX / HEAP_BYTES_PER_WAITER);
 const countsAt: WeakMap<Scheduler, number> = new WeakMap();
 const refusalsAt: WeakMap<Scheduler, Promise<never>> = new WeakMap();
 
-/**
- * Counts a waiter until the returned function is called, or returns null if there are too many. Further calls cannot
- * queue instead: a holder that needs a second lock would wait behind the calls that wait for its first.
- */
-export function admitWaiter(at: Scheduler): (() => void) | null {
-  const count = countsAt.get(at) ?? 0;
-  if (count >= WAITERS_MAX) return null;
-  countsAt.set(at, count + 1);
-  return () => void countsAt.set(at, (countsAt.get(at) as number) - 1);
+/** Counts a call as `weight` waiters until the returned function is called. */
+export function countWaiter(at: Scheduler, weight = 1): () => void {
+  countsAt.set(at, (countsAt.get(at) ?? 0) + weight);
+  return () => void countsAt.set(at, (countsAt.get(at) as number) - weight);
 }
 
-/** The calls of one turn share a rejection, because an error for each would fill the heap too. */
-export function refuseWaiter(at: Scheduler): Promise<never> {
+/**
+ * Runs a call unless there are too many waiters. Further calls cannot queue instead: a holder that needs a second lock
+ * would wait behind the calls that wait for its first.
+ */
+export function admitWaiter<T>(run: () => Promise<T>): Promise<T> {
+  const at = runningScheduler();
+  return at !== null && (countsAt.get(at) ?? 0) >= WAITERS_MAX ? refuse(at) : run();
+}
+
+/** The calls of one turn share a rejected promise, because an error or a promise for each would fill the heap too. */
+function refuse(at: Scheduler): Promise<never> {
   const refusal =
     refusalsAt.get(at) ??
     refuseNextTurn(at.env, coordinationError('lock_waiters_full', 'not-applied', { limit: WAITERS_MAX })).finally(() =>

@@ -150,7 +150,13 @@ const ERROR_NAMES: Partial<Record<StoreErrorCode, string>> = {
   invalid_value: 'NotSupportedError',
 };
 
+/** Requests that share a cause share its error, because an error for each refused request could fill the heap. */
+const webErrors: WeakMap<StoreError, Error> = new WeakMap();
+
 function asWebError(cause: unknown): Error {
   if (!(cause instanceof StoreError)) return cause as Error;
-  return new DOMException(cause.message, { name: ERROR_NAMES[cause.code] ?? 'InvalidStateError', cause });
+  const name = ERROR_NAMES[cause.code] ?? 'InvalidStateError';
+  const error = webErrors.get(cause) ?? new DOMException(cause.message, { name, cause });
+  webErrors.set(cause, error);
+  return error;
 }

@@ -24,7 +24,7 @@ import { noteFunctionHold, warnIfStuck } from './function-holds.ts';
 import type { Hold, LockHold } from './hold.ts';
 import { untilOver } from './leftover-work.ts';
 import { assertLockName, readWithLockOptions, type WithLockOptions } from './options.ts';
-import { admitWaiter, refuseWaiter } from './waiters.ts';
+import { admitWaiter, countWaiter } from './waiters.ts';
 
 /**
  * Marks functions that began during a graceful shutdown. It is not used earlier, because it slows promises on Node.js
@@ -64,9 +64,11 @@ export function withLock<T>(
   fn: LockedFunction<T, Hold | null>,
 ): Promise<T>;
 export function withLock<T>(key: unknown, options: WithLockOptions, fn: LockedFunction<T, Hold>): Promise<T>;
-export async function withLock<T>(key: unknown, second: unknown, third?: unknown): Promise<T> {
-  const [options, fn] = readArguments<T>('withLock', key, second, third);
-  return runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
+export function withLock<T>(key: unknown, second: unknown, third?: unknown): Promise<T> {
+  return admitWaiter(async () => {
+    const [options, fn] = readArguments<T>('withLock', key, second, third);
+    return runWithLocks('withLock', 'lock', [key], options, (holds) => fn(holds?.[0] ?? null));
+  });
 }
 
 /**
@@ -91,10 +93,12 @@ export function withLocks<T>(
   options: WithLockOptions,
   fn: LockedFunction<T, readonly Hold[]>,
 ): Promise<T>;
-export async function withLocks<T>(keys: readonly unknown[], second: unknown, third?: unknown): Promise<T> {
-  assertArgument('withLocks', 'keys', Array.isArray(keys), 'an array. For one key, write withLock(key, fn)');
-  const [options, fn] = readArguments<T>('withLocks', keys, second, third);
-  return runWithLocks('withLocks', 'lock', keys, options, fn);
+export function withLocks<T>(keys: readonly unknown[], second: unknown, third?: unknown): Promise<T> {
+  return admitWaiter(async () => {
+    assertArgument('withLocks', 'keys', Array.isArray(keys), 'an array. For one key, write withLock(key, fn)');
+    const [options, fn] = readArguments<T>('withLocks', keys, second, third);
+    return runWithLocks('withLocks', 'lock', keys, options, fn);
+  });
 }
 
 function readArguments<T>(
@@ -134,9 +138,7 @@ export async function runWithLocks<T>(
     ...readWithLockOptions(operation, options),
   };
   const at = runningScheduler() ?? (await refuseNoNode());
-  const leave = admitWaiter(at);
-  // Nothing awaits the refusal, because each suspended call would keep its frame on the heap.
-  if (leave === null) return refuseWaiter(at);
+  const leave = countWaiter(at);
   const scope = new LockScope(at, options.signal, keys.length);
   const acquired = scope.acquireAll(request, keys, options.timeoutMs);
   for (const key of keys) warnIfStuck(at, key, acquired);
@@ -243,7 +245,7 @@ class LockScope {
   }
 
   #pendingVerdict(): Promise<void> | null {
-    for (const hold of this.#holds.values()) if (hold.isUnconfirmed) return hold.lease.nextVerdict();
+    for (const hold of this.#holds.values()) if (hold.isUnconfirmed) return hold.nextVerdict();
     return null;
   }
 

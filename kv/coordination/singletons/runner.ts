@@ -180,7 +180,7 @@ class Runner {
       this.#role === 'standby' ? {} : { timeoutMs: ON_DEMAND_MS + (mode === 'wait' ? shutdownMsOf(this.#job) : 0) };
     for (;;) {
       const hold = await acquire(this.#at, acquisition, limits).catch((error: unknown) => (asStoreError(error), null));
-      while (hold?.isUnconfirmed === true) await hold.lease.nextVerdict();
+      while (hold?.isUnconfirmed === true) await hold.nextVerdict();
       assertAlive(self);
       if (hold !== null || this.#role !== 'standby') return hold;
       await sleepInProcess(self, STANDBY_RETRY_MS);
