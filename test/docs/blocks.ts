@@ -10,6 +10,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { transform } from 'esbuild';
 import { packageRoot } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
@@ -67,7 +68,10 @@ export interface ProgramRun {
   readonly stderr: string;
 }
 
-export type Program = Pick<Block, 'language' | 'code'>;
+export interface Program extends Pick<Block, 'language' | 'code'> {
+  /** Whether `tsx` runs a TypeScript program, as the README says. It doubles the time that a program takes. */
+  readonly usesTsx?: boolean;
+}
 
 interface Project {
   readonly cwd: string;
@@ -83,7 +87,7 @@ const frameworksOf = (code: string): string[] => FRAMEWORKS.filter((name) => cod
  * own data directory and port mapper.
  */
 export async function withProgram<T>(
-  { language, code }: Program,
+  { language, code, usesTsx = false }: Program,
   packages: readonly string[],
   fn: (place: Project) => T | Promise<T>,
 ): Promise<T> {
@@ -95,19 +99,24 @@ export async function withProgram<T>(
     symlinkSync(packageRoot, join(directory, 'node_modules', 'quorate'));
     for (const name of [...packages, ...frameworksOf(code), ...(isTypeScript ? ['tsx', '@types'] : [])])
       symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name));
-    const file = isTypeScript ? TYPESCRIPT_FILE : 'app.mjs';
-    writeFileSync(join(directory, file), code);
+    const file = usesTsx ? TYPESCRIPT_FILE : 'app.mjs';
+    writeFileSync(join(directory, file), isTypeScript && !usesTsx ? await compile(code) : code);
     writeFileSync(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS }));
     const own = {
       NODE_TEST_CONTEXT: undefined,
       XDG_STATE_HOME: join(directory, 'state'),
       ERL_EPMD_PORT: String(epmdPort),
     };
-    const args = isTypeScript ? ['--import', 'tsx', file] : [file];
+    const args = usesTsx ? ['--import', 'tsx', file] : [file];
     return await fn({ cwd: directory, env: { ...process.env, ...own }, args });
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+async function compile(code: string): Promise<string> {
+  const tsconfigRaw = { compilerOptions: COMPILER_OPTIONS };
+  return (await transform(code, { loader: 'ts', target: 'node20', tsconfigRaw })).code;
 }
 
 /** Runs a program until it exits. */

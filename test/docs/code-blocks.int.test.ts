@@ -27,6 +27,8 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cl
   encoding: 'utf8',
 }).stdout;
 
+/** These pages tell the reader to use `tsx`. */
+const FIRST_PAGES = ['README.md', 'docs/getting-started.md'];
 const NOT_CODE = ['mermaid', 'text'];
 /** These blocks have their own tests: sql-fencing.int.test.ts and elixir.int.test.ts. */
 const TESTED_ELSEWHERE = ['docs/guides/locks.md sql', 'docs/guides/erlang-elixir.md elixir'];
@@ -35,6 +37,7 @@ const isChecked = (path: string, language: string): boolean =>
 const blocks = pages.flatMap(({ path, text }) =>
   withSetup(findBlocks(text).filter(({ language }) => isChecked(path, language))).map((block) => ({
     path,
+    usesTsx: block.language === 'ts' && FIRST_PAGES.includes(path),
     ...block,
   })),
 );

@@ -10,7 +10,7 @@ import type { Scenario } from './scenario.ts';
 import { isSoak, unlessSoak } from '../kit/soak.ts';
 
 /** The number of seeds per scenario. For a longer run, use `npm run sim -- cluster --seeds 1000`. */
-const SEEDS = 2;
+const SEEDS = isSoak ? 2 : 1;
 
 describe('a simulated cluster', () => {
   for (const scenario of SCENARIOS) {

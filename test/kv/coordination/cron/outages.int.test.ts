@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { cron, withLock, type ScheduledRun } from '../../../../kv/index.ts';
 import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
+import { times } from '../../../kit/soak.ts';
 import { logged } from './logged.ts';
 
 const EVERY_MS = 2000;
@@ -70,7 +71,7 @@ test('a tick whose node is lost before the job starts runs on another node', () 
   }));
 
 test('an outage loses no tick, regardless of when it begins', () =>
-  simulate({ nodes: 3, latencyMs: [2, 10], seed: 1, seeds: 4 }, async (cluster) => {
+  simulate({ nodes: 3, latencyMs: [2, 10], seed: 1, seeds: times(4) }, async (cluster) => {
     const ticks: number[] = [];
     await cluster
       .node('n1')

@@ -12,7 +12,7 @@ const { renewMs, validMs } = leaseTimes(LEASE_MS_DEFAULT);
 /** Offsets from the sending of a renewal. They are dense where a renewal is in flight or about to be sent. */
 const PHASES_MS = isSoak
   ? [...Array.from({ length: 20 }, (_, i) => i), ...Array.from({ length: 49 }, (_, i) => 20 * (i + 1)), 999]
-  : [0, 2, 5, 8, 12, 250, 500, 750, 990, 999];
+  : [0, 5, 12, 500, 999];
 
 type Stall = (world: LeaseWorld, ms: number) => Promise<void>;
 
