@@ -18,7 +18,7 @@ import { isServiceExpected, noServiceError } from '../coordination/lock-server/c
 import { registersAt } from '../coordination/registers.ts';
 import { ignoreStoreError } from '../coordination/retry.ts';
 import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
-import { admit } from '../store/capacity.ts';
+import { admit } from '../calls/capacity.ts';
 import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
 import { channelAt } from './channels.ts';
 import { probeWhileAwaited, PROBE_MS } from './cycles.ts';

@@ -8,7 +8,7 @@ import { isServiceExpected, noServiceError } from '../coordination/lock-server/c
 import { registersAt } from '../coordination/registers.ts';
 import { encodeValue, unwrapChecked } from '../key.ts';
 import { sortKeyOf } from '../order.ts';
-import { admit } from '../store/capacity.ts';
+import { admit } from '../calls/capacity.ts';
 import { channelAt } from './channels.ts';
 import { assertItemSize } from './item-size.ts';
 import { actorError } from './error-messages.ts';

@@ -11,7 +11,7 @@ import {
 import type { RegisterKey } from '../backends/registers.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
-import { admit } from '../store/capacity.ts';
+import { admit } from '../calls/capacity.ts';
 import { within } from '../waiting.ts';
 import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';

@@ -34,7 +34,7 @@ import { plainStyle, type Done } from '../bucket/operations/results.ts';
 import { traceOperation, runOnLocalProposer, runRequest } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
 import { pause } from '../waiting.ts';
-import { admit, type Call } from './capacity.ts';
+import { admit, type Call } from '../calls/capacity.ts';
 import { combine } from './combine.ts';
 import { closedGate } from '../calls/output-gate.ts';
 import { ThreadCache } from './thread-cache.ts';

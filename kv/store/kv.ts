@@ -23,7 +23,7 @@ import type { Written } from '../paxos/change.ts';
 import type { FencingRecord } from '../paxos/messages.ts';
 import { plainStyle, type Done, type ResultStyle } from '../bucket/operations/results.ts';
 import { runRequest } from '../bucket/operations/run-request.ts';
-import { admit, admitIterator } from './capacity.ts';
+import { admit, admitIterator } from '../calls/capacity.ts';
 import { fenceKey } from './fence.ts';
 import { abortWith, currentEnv, equalTerms, interruptible, runningScheduler } from '../../runtime/internal.ts';
 import { scanPages, type Listed, type Listing } from './scan.ts';

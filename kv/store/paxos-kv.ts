@@ -3,7 +3,7 @@ import { currentEnv, interruptible, runningScheduler, type Scheduler } from '../
 import { hasCode, isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
-import { admit, admitIterator, READER_BYTES, type Call } from './capacity.ts';
+import { admit, admitIterator, READER_BYTES, type Call } from '../calls/capacity.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lockLostError } from '../bucket/operations/holding.ts';
 import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';

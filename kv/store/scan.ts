@@ -6,7 +6,7 @@ import { refuseUnanswered } from '../bucket/operations/run-request.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
 import { decodeKey } from '../key.ts';
 import { within } from '../waiting.ts';
-import { admit, READER_BYTES, type Call } from './capacity.ts';
+import { admit, READER_BYTES, type Call } from '../calls/capacity.ts';
 import { isVersionsKey } from './versions.ts';
 
 /** A live key. `stored` is its encoded value, or null if the page does not carry the value. */

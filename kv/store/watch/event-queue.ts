@@ -3,7 +3,7 @@
  * queue is full.
  */
 import { UNREAD_BYTES_MAX } from '../../bucket/learner/learner.ts';
-import { READER_BYTES, type Capacity } from '../capacity.ts';
+import { READER_BYTES, type Capacity } from '../../calls/capacity.ts';
 
 /** From this load of the thread's watches on, a watcher waits until its reader has caught up. */
 const CROWDED = 0.5;

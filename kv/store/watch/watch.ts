@@ -21,7 +21,7 @@ import { StoreError } from '../../errors.ts';
 import { encodeKey, type Checked } from '../../key.ts';
 import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
-import { capacityOf, READER_BYTES, type Capacity } from '../capacity.ts';
+import { capacityOf, READER_BYTES, type Capacity } from '../../calls/capacity.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from '../../bucket/learner/subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';

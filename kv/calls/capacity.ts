@@ -1,5 +1,5 @@
 /**
- * Bounds the memory that the store's public API uses on one thread. Calls wait for their turn further down, in the
+ * Bounds the memory that the calls of the public API use on one thread. Calls wait for their turn further down, in the
  * client and in the proposer, but a waiting call holds its key and its value. A call that would exceed the bound fails
  * with `overloaded` and has no effect.
  */
