@@ -33,6 +33,8 @@ const BINARY = 'm';
 const BINARY_HEADER = 5;
 /** The characters of such a string are its bytes, and need no escape. */
 const UNESCAPED = /^[ -~]*$/;
+/** Half of an emoji, as `slice` can leave it. It has no UTF-8 bytes. */
+const LONE_SURROGATE = /(\p{Surrogate})/u;
 /** The end of a number that a double holds exactly: a rounding error of 0. */
 const NOT_ROUNDED = `\x80${'\0'.repeat(7)}${END}`;
 
@@ -68,6 +70,7 @@ export function rangeAfter({ from, to }: KeyRange, last: SortKey): KeyRange {
 
 function ofTerm(term: unknown): SortKey {
   if (typeof term === 'string' && UNESCAPED.test(term)) return STRING + term + END;
+  if (typeof term === 'string' && LONE_SURROGATE.test(term)) return ofIllFormed(term);
   if (typeof term === 'number' && Number.isFinite(term)) return NUMBER + ofDouble(term) + NOT_ROUNDED;
   if (term instanceof Date && Number.isFinite(term.getTime())) return DATE + ofDouble(term.getTime());
   if (Array.isArray(term)) {
@@ -87,6 +90,15 @@ function ofOther(term: unknown): SortKey {
     return NUMBER + ofDouble(Number(term)) + ofDouble(roundingError) + terminated(encoded);
   }
   return encoded.startsWith(BINARY) ? ofBinary(encoded) : OTHER + terminated(encoded);
+}
+
+/** A lone surrogate gets an escape that no byte has, so that the string stays among those with its prefix. */
+function ofIllFormed(text: string): SortKey {
+  const ofPart = (part: string, i: number): string =>
+    i % 2 === 1
+      ? `\x01\x03${part.charCodeAt(0).toString(16)}`
+      : terminated(Buffer.from(part).toString('latin1')).slice(0, -END.length);
+  return STRING + text.split(LONE_SURROGATE).map(ofPart).join('') + END;
 }
 
 function ofBinary(encoded: string): SortKey {

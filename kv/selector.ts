@@ -1,8 +1,7 @@
 /**
  * Selects keys for watches and listings: either one key, or all keys with a prefix.
  *
- * - A string prefix selects the string keys that begin with it. It never selects binary keys, or strings with a lone
- *   surrogate.
+ * - A string prefix selects the string keys that begin with it. It never selects binary keys.
  * - A tuple selects the tuples that begin with its elements. The empty tuple selects all tuples.
  * - An array selects the arrays that begin with its elements. The empty array selects all arrays.
  *
@@ -10,7 +9,7 @@
  * a byte prefix of what follows its header.
  */
 import { addTo, canonicalKey, nameAtom, removeFrom } from '../runtime/internal.ts';
-import { encodeKey, invalid, type Checked } from './key.ts';
+import { decodeKey, encodeKey, invalid, type Checked } from './key.ts';
 import { isString, union, type Shape } from './servers/shape.ts';
 
 /** Both `key` and `prefix` are in the canonical encoding. */
@@ -28,6 +27,7 @@ const LIST = 'l';
 const NIL = 'j';
 /** The tag of the tuples that encode JavaScript-only values, such as a Date. A tuple prefix must not select those. */
 const JS_TAG: string = canonicalKey(nameAtom('$js'));
+const ILL_FORMED: string = `${SMALL_TUPLE}\x03${JS_TAG}${canonicalKey(nameAtom('utf16'))}`;
 
 /** Validates and encodes a prefix. `path` names the prefix in errors. */
 export function createPrefix(prefix: unknown, path: string): Checked<Selector> {
@@ -52,8 +52,10 @@ export function selectsOf(selector: Selector): Selects {
   if (selector.kind === 'key') return (key) => key === selector.key;
   const elements = commonPart(selector);
   switch (selector.prefix.charAt(0)) {
-    case BINARY:
-      return beginsWith(BINARY, elements);
+    case BINARY: {
+      const selects = beginsWith(BINARY, elements);
+      return (key) => selects(asWellFormed(key));
+    }
     case NIL:
       return (key) => key === NIL || key.charAt(0) === LIST;
     case LIST:
@@ -92,13 +94,18 @@ export class PrefixIndex<T> {
     if (starts?.size === 0) this.#lengths.delete(start.length);
   }
 
-  candidates(key: string): T[] {
-    const found: T[] = [];
+  candidates(encoded: string): T[] {
+    const [key, found] = [asWellFormed(encoded), [] as T[]];
     const from = headerSize(key);
     for (const [length, starts] of this.#lengths)
       starts.get(key.slice(from, from + length))?.forEach((item) => found.push(item));
     return found;
   }
+}
+
+/** A string with a lone surrogate is not encoded as a binary. It is matched as if it had a replacement character. */
+function asWellFormed(key: string): string {
+  return key.startsWith(ILL_FORMED) ? canonicalKey(Buffer.from(decodeKey(key) as string).toString()) : key;
 }
 
 function beginsWith(tag: string, elements: string): Selects {

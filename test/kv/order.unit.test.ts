@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { encodeKey, unwrapChecked } from '../../kv/key.ts';
 import { rangeAfter, rangeOfPrefix, sortKeyOf, sortPrefixOf } from '../../kv/order.ts';
-import { createPrefix, selectsOf } from '../../kv/selector.ts';
+import { createPrefix, PrefixIndex, selectsOf } from '../../kv/selector.ts';
 import { float } from '../../runtime/erlang/index.ts';
 import { atom, tuple } from '../../runtime/index.ts';
 
@@ -74,4 +74,13 @@ test('the range of a prefix contains the keys that it selects, and a range after
     return isInRange === selectsOf(selector)(encoded(key)) || (isInRange && range.from.length === 1024);
   };
   fc.assert(fc.property(prefixes, keys, holds), { seed: 1, numRuns: 5000 });
+});
+
+test('a prefix selects a string that ends in half an emoji, for listings and for watches', () => {
+  const key = `tag:${'party 🎉'.slice(0, 7)}`;
+  const selector = unwrapChecked('test', createPrefix('tag:', 'prefix'));
+  const index = new PrefixIndex<string>();
+  index.add(selector, 'watch');
+  assert.ok(sortKey(key).startsWith(sortPrefixOf(selector)));
+  assert.deepEqual([selectsOf(selector)(encoded(key)), index.candidates(encoded(key))], [true, ['watch']]);
 });
