@@ -15,10 +15,14 @@ export function plainText(text: string, charactersMax: number = CHARACTERS_MAX):
   );
 }
 
-/** Sanitizes multiline text. All lines but the first are indented, so that none can pass for a separate log entry. */
+/**
+ * Sanitizes multiline text. All lines but the first are indented, so that none can pass for a separate log entry. With
+ * `Infinity`, nothing is cut off.
+ */
 export function plainLines(text: string, charactersMax?: number): string {
-  const [first = '', ...more] = text.split('\n', LINES_MAX + 1);
-  if (more.length === LINES_MAX) more[LINES_MAX - 1] = '...';
+  const isCut = charactersMax !== Infinity;
+  const [first = '', ...more] = text.split('\n', isCut ? LINES_MAX + 1 : undefined);
+  if (isCut && more.length === LINES_MAX) more[LINES_MAX - 1] = '...';
   const indented = more.map((line) => (line.startsWith('    ') ? line : `    ${line}`));
   return [first, ...indented].map((line) => plainText(line, charactersMax)).join('\n');
 }

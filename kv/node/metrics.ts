@@ -67,8 +67,9 @@ export class Meter {
 
   async measure(reader: Reader, names: readonly string[]): Promise<Omit<Metrics, 'cluster'>> {
     const { scheduler } = this.#node;
-    const buckets = Promise.all([...new Set(names)].map((bucket) => this.#measureBucket(bucket)));
-    const threads = (await this.threads()).map((one) => {
+    const measuring = [...new Set(names)].map((bucket) => this.#measureBucket(bucket));
+    const [buckets, stats] = await Promise.all([Promise.all(measuring), this.threads()]);
+    const threads = stats.map((one) => {
       const loopDelayMs = this.#unreportedDelayMs[reader][one.thread] ?? 0;
       this.#unreportedDelayMs[reader][one.thread] = 0;
       return { ...one, loopDelayMs };
@@ -78,7 +79,7 @@ export class Meter {
     return {
       threads,
       peers: await Promise.all(peers),
-      buckets: (await buckets).filter((one) => one !== null),
+      buckets: buckets.filter((one) => one !== null),
       actors: actorMetricsAt(scheduler),
       runs: runCountsAt(scheduler),
     };

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { InspectedActor } from '../../kv/tools/admin/actors.ts';
 import { EXIT_CODES } from '../../kv/tools/cli/exit-codes.ts';
+import type { ClusterResponse } from '../../kv/tools/dashboard/api-types.ts';
 import type { Finding } from '../../kv/tools/doctor/finding.ts';
 import { freePort } from '../kit/ports.ts';
 import { PostgresServer, urlAt } from '../kit/postgres.ts';
@@ -137,7 +138,7 @@ test(
   { skip: SKIPS.Postgres || SKIPS.Redis },
   async (t) => {
     const [store, server] = [await Store.open(t, 'local'), await PostgresServer.start(t)];
-    const problemsWith = async (variables: Record<string, string>): Promise<string[]> => {
+    const problemsWith = async (variables: Record<string, string | undefined>): Promise<string[]> => {
       const output = await store.run(['doctor', '--json'], failed.code, {
         QUORATE_LOCAL: undefined,
         QUORATE_DATA_DIR: undefined,
@@ -158,6 +159,13 @@ test(
     assert.ok(
       (await problemsWith({ QUORATE_POSTGRES: server.url.replace('test@', 'guest@') })).includes('error rights'),
     );
+    const asGuest = {
+      QUORATE_LOCAL: undefined,
+      QUORATE_DATA_DIR: undefined,
+      QUORATE_POSTGRES: server.url.replace('test@', 'guest@'),
+    };
+    await server.query(/^ +BEGIN;$[^]*^ +COMMIT;$/m.exec(await store.run(['doctor'], failed.code, asGuest))?.[0] ?? '');
+    assert.ok(!(await problemsWith(asGuest)).includes('error rights'), 'the printed SQL has granted the rights');
     assert.deepEqual(await problemsWith({ QUORATE_POSTGRES: urlAt(await freePort()) }), ['error reachability']);
     assert.deepEqual(await problemsWith({ NODE_ENV: 'production' }), ['error mode']);
 
@@ -171,5 +179,37 @@ test(
       'error reachability',
       'error reachability',
     ]);
+  },
+);
+
+test(
+  'observe outlives the last instance, and reports an outage of the database',
+  { skip: SKIPS.Postgres },
+  async (t) => {
+    const server = await PostgresServer.start(t);
+    const store = await Store.open(t, 'local');
+    Object.assign(store.variables, {
+      QUORATE_LOCAL: undefined,
+      QUORATE_DATA_DIR: undefined,
+      QUORATE_POSTGRES: server.url,
+    });
+    const instance = await store.start(0);
+    const observer = store.startCommand(['observe']);
+    await observer.printed(/^http:\S+\n/m);
+    const url = /^http:\S+/m.exec(observer.output())?.[0];
+    const cluster = async () => (await (await fetch(`${url}data/cluster`)).json()) as ClusterResponse;
+    await until(async () => (await cluster()).nodes.some(({ failure }) => failure === null));
+    await stop(instance, 'SIGKILL');
+    await until(
+      async () => (await cluster()).nodes.every(({ failure }) => failure === 'disconnected'),
+      'no instance',
+      60_000,
+    );
+    const { status } = await cluster();
+    assert.deepEqual([status?.mode, status?.hasQuorum], ['postgres', true]);
+    await server.stop();
+    // The operations of the first request fail while the second one waits.
+    for (let i = 0; i < 2; i++) assert.equal((await fetch(`${url}data/actor-types?n=${i}`)).ok, false);
+    assert.equal((await cluster()).status?.hasQuorum, false);
   },
 );

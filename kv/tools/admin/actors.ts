@@ -70,8 +70,9 @@ export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
   const stored = [HEADS, MAIL].map((space) =>
     listGroups(registersAt(at), rangeOf(selectorOf(space)), typeOf, (type) => rangeOf(selectorOf(space, type))),
   );
-  const hosts = new Map((await listLocks('actors')).map(({ key, holders }) => [key as string, holders]));
-  const types = new Set([...(await Promise.all(stored)).flat(), ...hosts.keys()]);
+  const [locks, ...groups] = await Promise.all([listLocks('actors'), ...stored]);
+  const hosts = new Map(locks.map(({ key, holders }) => [key as string, holders]));
+  const types = new Set([...groups.flat(), ...hosts.keys()]);
   return [...types].sort().map((type) => ({ type, hosts: hosts.get(type)?.map(({ node }) => node) ?? [] }));
 }
 

@@ -26,6 +26,7 @@ import { findKeys, observeKey } from './keys.ts';
 import type { ProcessesQuery } from './reporter.ts';
 import { observeLock, pageOfWork, readWork } from './coordination.ts';
 import { mergeDepartures } from './roster.ts';
+import { ownStatus } from './store-status.ts';
 
 const CACHE_MS = 900;
 const STORE_MS = 8000;
@@ -121,14 +122,19 @@ export class DashboardApi {
   }
 
   async #cluster(from: string): Promise<ClusterResponse> {
-    const nodes = await this.#nodes();
+    const nodes = (await this.#nodes()).filter(
+      ({ node, failure }) => node !== this.#node.name || failure !== 'no_reporter',
+    );
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
     const isAvailable = nodes.some(
       ({ node, report, failure }) => node === from && report !== null && failure !== 'disconnected',
     );
     const seenFrom = isAvailable ? from : (nodes.find(({ failure }) => failure === null)?.node ?? from);
-    const status = this.#collector.statusOf(seenFrom);
+    const isAlone = nodes.every(({ failure }) => failure === 'disconnected');
+    const status = isAlone
+      ? await ownStatus(this.#node.scheduler).catch(() => null)
+      : this.#collector.statusOf(seenFrom);
     const advice = adviceFor(status, nodes, nowAtMs);
     return {
       nowAtMs,

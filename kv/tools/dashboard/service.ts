@@ -2,18 +2,18 @@
  * The dashboard's components on each node: the event log, the reporter, and the HTTP servers of `quorate.observe()`.
  * This file also builds the node's report from the metrics that the node collects anyway.
  */
-import { logTextOf, realEnv, runProcess, type LogLine } from '../../../runtime/internal.ts';
+import { realEnv, runProcess, type LogLine } from '../../../runtime/internal.ts';
 import type { ProposerMetrics } from '../../bucket/proposer/proposer-server.ts';
 import { schedulesAt } from '../../coordination/cron/cron.ts';
-import { CONDITIONS } from '../../membership/log-messages.ts';
-import { isAnswered, type ClusterStatus } from '../../membership/status.ts';
+import type { ClusterStatus } from '../../membership/status.ts';
 import type { Metrics } from '../../node/metrics.ts';
 import type { Dashboard, DashboardOptions, Observed, Observer } from '../../node/observer.ts';
-import type { ActorTypeReport, BucketReport, NodeReport, OperationReport, StoreStatus } from './api-types.ts';
+import type { ActorTypeReport, BucketReport, NodeReport, OperationReport } from './api-types.ts';
 import { EventLog } from './event-log.ts';
 import { startDashboard } from './server.ts';
 import { startReporter, type ReporterArgs } from './reporter.ts';
 import { ownOsProcess, Roster } from './roster.ts';
+import { storeStatus, type Reason } from './store-status.ts';
 
 export class DashboardService implements Observer {
   readonly #observed: Observed;
@@ -83,11 +83,6 @@ export class DashboardService implements Observer {
   }
 }
 
-interface Reason {
-  readonly code: string;
-  readonly message: string;
-}
-
 interface ReportContext extends Pick<NodeReport, 'node' | 'nowAtMs' | 'events' | 'schedules' | 'departures'> {
   /** The node's health reasons: the conditions of the cluster, or why the store cannot report them. */
   readonly reasons: readonly Reason[];
@@ -147,13 +142,4 @@ function operationReport(kind: OperationReport['kind'], operations: ProposerMetr
   const count = all.reduce((sum, one) => sum + one.count, 0);
   const succeeded = all.reduce((sum, one) => sum + (DONE.includes(one.outcome) ? one.count : 0), 0);
   return { kind, count, failed: count - succeeded, totalMs: all.reduce((sum, one) => sum + one.totalMs, 0), durations };
-}
-
-function storeStatus(status: ClusterStatus, reasons: readonly Reason[]): StoreStatus {
-  const { cluster, connected, clusterSize, configuration, nonVoters, buckets } = status;
-  const mode = status.backend ?? (status.isLocal === true ? 'local' : 'paxos');
-  const warnings = status.warnings.map((warning) => ({ code: warning.code, message: logTextOf(CONDITIONS, warning) }));
-  const conditions = [...reasons, ...warnings].map(({ code, message }) => ({ code, text: message }));
-  const hasQuorum = isAnswered(status);
-  return { cluster, mode, hasQuorum, connected, clusterSize, conditions, configuration, nonVoters, buckets };
 }

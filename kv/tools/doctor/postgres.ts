@@ -1,4 +1,5 @@
 /** Checks a Postgres server as an instance would use it. It changes nothing. */
+import { QuorateError } from '../../../runtime/index.ts';
 import { realEnv } from '../../../runtime/internal.ts';
 import type { BackendHost } from '../../backends/backend.ts';
 import { Client, type Query } from '../../backends/postgres/client.ts';
@@ -94,6 +95,7 @@ async function checkRights(query: Query, settings: PostgresSettings, namespace: 
     );
   } catch (cause) {
     if (cause === BUSY) return warning('rights', 'An instance is preparing the tables. Run the command again.');
-    return error('rights', describeFailure(cause as Error));
+    // A refusal may contain lines of SQL to paste.
+    return error('rights', cause instanceof QuorateError ? cause.message : describeFailure(cause as Error));
   }
 }

@@ -30,6 +30,7 @@ export function verdictsOf({ status, nodes, departures }: ClusterResponse): Verd
     ...(isAtRisk ? ['no fault tolerance'] : []),
     ...(lost > 0 ? [`${plural(lost, 'instance')} lost`] : []),
     ...(silent > 0 ? [`${silent} not responding`] : []),
+    ...(nodes.every(({ failure }) => failure === 'disconnected') ? ['no instance is running'] : []),
   ];
   return [[store, hasQuorum ? 'ok' : 'error'], ...warnings.map((text): Verdict => [text, 'warning'])];
 }
