@@ -4,6 +4,7 @@ import { Fifo, FifoSet, innerOf, afterTurn, type LocalProcess } from '../../runt
 import { asStoreError, type StoreError } from '../errors.ts';
 import { decodeValue } from '../key.ts';
 import { within } from '../waiting.ts';
+import type { AbandonedHeads } from './abandoned.ts';
 import { ActiveActor, type Turns } from './active-actor.ts';
 import type { ActorHost } from './actor-parts.ts';
 import type { Capacity, Resident } from './capacity.ts';
@@ -36,6 +37,7 @@ export interface ActivationHost extends ActorHost {
   readonly process: LocalProcess;
   readonly profile: ClassProfile;
   readonly capacity: Capacity;
+  readonly abandoned: AbandonedHeads;
   /** The activations that have claimed their actors. */
   readonly claimants: Set<Activation>;
   onEnded(key: string, hasUnreadMail: boolean): void;
@@ -71,6 +73,7 @@ export class Activation implements Resident, Turns, ProbedActor {
    */
   #isChoreNext = false;
   #isWaiting = false;
+  #isWanted = false;
   /** Set when the activation retires: the number of queued calls that it may still start, and the deadline for that. */
   #backlog: { calls: number; readonly untilMs: number } | null = null;
   /** The answer to all calls if the actor cannot run here. */
@@ -139,6 +142,12 @@ export class Activation implements Resident, Turns, ProbedActor {
   retire(): void {
     this.#backlog ??= { calls: this.#queue.size, untilMs: this.#host.at.env.now() + BACKLOG_MS };
     this.#resume();
+  }
+
+  /** Retires for another host, whose callers are waiting. */
+  handOver(): void {
+    this.#isWanted = true;
+    this.retire();
   }
 
   end(reason: unknown): void {
@@ -219,6 +228,7 @@ export class Activation implements Resident, Turns, ProbedActor {
     if (!(record instanceof ActorRecord)) return void (this.#redirect = record);
     if (!self.alive) return;
     host.claimants.add(this);
+    if (record.isEmpty) host.abandoned.onEmptyHead();
     const actor = (this.#claimed = new ActiveActor(host, this, profile, ownership, record));
     const { committer, instance } = actor;
     innerOf(self).becomeServer(new ActivationInfo(host.pid, instance));
@@ -273,13 +283,19 @@ export class Activation implements Resident, Turns, ProbedActor {
   async #release(actor: ActiveActor): Promise<void> {
     const { committer, instance } = actor;
     this.#rejectChores(actor);
-    for (const reply of this.#aside?.values() ?? []) await reply;
+    if (this.#aside !== null && this.#aside.size > 0) await this.#awaitReads(Promise.all(this.#aside.values()));
     await committer.whenDurable(true);
     await committer.flushing;
     this.isReleasing = true;
     if (actor.hasChores) await within(actor.whenQuiet(), this.#host.at.env, QUIET_MS);
     instance.undoLateChanges();
     if (this.self.alive) await actor.release();
+  }
+
+  /** A slow read-only call must not hold up other calls. If it is cut off, its caller sends it to the successor. */
+  async #awaitReads(replies: Promise<unknown>): Promise<void> {
+    while ((await within(replies, this.#host.at.env, BACKLOG_MS)) === null)
+      if (this.#isWanted || this.#queue.size > 0) return;
   }
 
   #rejectChores(actor: ActiveActor): void {

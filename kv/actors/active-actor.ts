@@ -232,9 +232,11 @@ export class ActiveActor implements WrittenActor, Sender, ActorParts {
     record.fired = [...(record.fired ?? []), ...(args === '' ? [] : [args])];
     record.isChanged = true;
     record.mustSpillDeletions ||= choresMs <= nowMs;
-    // The messages behind a failed one may have been announced to a former activation.
-    if (retryMs !== undefined) this.deliverer.mailbox.onNotice([[], []]);
-    if ((retryMs ?? delayedMs) !== undefined) this.deliverer.resume();
+    if ((retryMs ?? delayedMs) !== undefined) {
+      // Other messages may have been announced to a former activation, or to none.
+      this.deliverer.mailbox.onNotice([[], []]);
+      this.deliverer.resume();
+    }
     this.resumeTasks();
     if (expiresMs <= nowMs && !this.#isExpiring) {
       this.#isExpiring = true;

@@ -24,6 +24,8 @@ export type Wakeup = readonly [dueMs: number, ...Serial];
 export const PAGES = '$page';
 export const MAIL = '$mail';
 export const WAKEUPS = '$wakeup';
+/** The flags of hosts (abandoned.ts). */
+export const HOSTS = '$host';
 export const WAKEUP_PREFIX: RegisterKey = prefixOf(WAKEUPS);
 /** The marks of actors with parked messages precede the mailboxes, so that one scan finds both. */
 export const PARKED_SHARD = -1;

@@ -7,9 +7,10 @@ import { decodeValue } from '../key.ts';
 import type { Address } from './addresses.ts';
 import { readCommitted, type CommittedActor } from './committed.ts';
 import { actorError } from './error-messages.ts';
+import { digestAfter } from './event-log.ts';
 import { labelOf } from './messages.ts';
 import { actorKey, assertActorKey, type StoredActor } from './record.ts';
-import { EVENTS } from './rows/ledger.ts';
+import { EVENTS, type EventRow } from './rows/ledger.ts';
 import { watchHead } from './watch.ts';
 
 /** The options of `Actors.events`. */
@@ -30,8 +31,8 @@ export interface ActorEvent<Event = unknown> {
   readonly event: Event;
 }
 
-/** The id of a log, and the number of an event in it. */
-type Cursor = readonly [log: string, number: number];
+/** The digest of a log up to an event, and the number of that event. */
+type Cursor = readonly [digest: string, number: number];
 
 const NOW = 'now';
 const CURSOR = /^([\da-f]{12})-(\d{1,15})$/;
@@ -54,8 +55,8 @@ function clean(text: string): string {
 
 /** The cursor of the latest event in a head, or null if the actor has no log. */
 export function latestCursorIn(stored: StoredActor | null): string | null {
-  const [log, , next = 0] = stored?.notes?.events ?? [];
-  return log === undefined ? null : `${log}-${next - 1}`;
+  const [digest, , next = 0] = stored?.notes?.events ?? [];
+  return digest === undefined ? null : `${digest}-${next - 1}`;
 }
 
 export function streamEvents(address: Address, options: ActorEventsOptions): AsyncGenerator<ActorEvent, void> {
@@ -86,28 +87,32 @@ async function* stream(
   after: string,
   signal: AbortSignal,
 ): AsyncGenerator<ActorEvent, void> {
-  const [, givenLog, givenNumber] = CURSOR.exec(after) ?? [];
-  let cursor: Cursor | null = givenLog === undefined ? null : [givenLog, Number(givenNumber)];
-  let isFirst = true;
-  const tooOld = (): Error =>
-    actorError('actor_cursor_too_old', 'not-applied', { actor: labelOf(address.type, address.key) });
-  const readNext = async ({ stored, ledger }: CommittedActor): Promise<(readonly [number, number, string])[]> => {
-    const [log, first = 1, next = 1] = stored?.notes?.events ?? [];
+  const [, givenDigest, givenNumber] = CURSOR.exec(after) ?? [];
+  let cursor: Cursor | null = givenDigest === undefined ? null : [givenDigest, Number(givenNumber)];
+  let seenVersion: number | null = null;
+  const readNext = async ({ version, stored, ledger }: CommittedActor): Promise<EventRow[]> => {
+    const [digest, first = 1, next = 1] = stored?.notes?.events ?? [];
+    if (cursor === null && digest === undefined) return ((seenVersion = version), []);
     // In a log that begins while the subscriber waits, every event is new to it.
-    if (log !== undefined) cursor ??= [log, !isFirst ? 0 : after === NOW ? next - 1 : first - 1];
-    if (cursor === null) return [];
-    if (cursor[0] !== log || cursor[1] < first - 1 || (isFirst && cursor[1] >= next)) throw tooOld();
-    if (cursor[1] >= next - 1) return [];
-    return (await EVENTS.list(ledger, EVENTS_PER_READ, EVENTS.keyOf(cursor[1]))).map(([, row]) => row);
+    const number = cursor?.[1] ?? (seenVersion !== null ? 0 : after === NOW ? next - 1 : first - 1);
+    const listed = number < next - 1 ? await EVENTS.list(ledger, EVENTS_PER_READ, EVENTS.keyOf(number)) : [];
+    const before = listed[0]?.[1][3] ?? digest;
+    cursor ??= [before as string, number];
+    if (number < first - 1 || number >= next || cursor[0] !== before)
+      throw actorError('actor_cursor_too_old', 'not-applied', { actor: labelOf(address.type, address.key) });
+    seenVersion = version;
+    return listed.map(([, row]) => row);
   };
   for await (const head of watchHead(at, actorKey(address.type, address.key), signal))
     for (let count = EVENTS_PER_READ; count === EVENTS_PER_READ;) {
-      const rows = await retryUntilAvailable(at, signal, () => readCommitted(at, address, readNext, head));
-      [count, isFirst] = [rows.length, false];
-      for (const [, number, event] of rows) {
+      // An earlier read may have moved on to a newer head than this one.
+      const known = head.version >= (seenVersion ?? 0) ? head : undefined;
+      const rows = await retryUntilAvailable(at, signal, () => readCommitted(at, address, readNext, known));
+      count = rows.length;
+      for (const row of rows) {
         if (signal.aborted) return;
-        cursor = [(cursor as Cursor)[0], number];
-        yield { cursor: cursor.join('-'), event: decodeValue(event) };
+        cursor = [digestAfter(row), row[1]];
+        yield { cursor: cursor.join('-'), event: decodeValue(row[2]) };
       }
     }
 }

@@ -1,8 +1,14 @@
 /** Removes the idempotency keys and the events that have expired, in short turns between the actor's calls. */
+import { listRegisters } from '../backends/registers.ts';
+import { registersAt } from '../coordination/registers.ts';
 import type { SortKey } from '../order.ts';
 import type { ActorParts } from './actor-parts.ts';
+import { mailboxRange } from './addresses.ts';
+import { readCommitted } from './committed.ts';
+import { entryIn, type Entry, type Message } from './entry.ts';
 import { dropEventsBelow } from './event-log.ts';
-import { EVENTS, KEYS } from './rows/ledger.ts';
+import { digestOf } from './idempotency.ts';
+import { DELAYED, EVENTS, KEYS, PARKED, RETRY } from './rows/ledger.ts';
 
 const ROWS_PER_TURN = 500;
 /** A sweep reads all keys, so there are at most this many sweeps per retention time. */
@@ -16,11 +22,12 @@ export async function removeExpired(actor: ActorParts): Promise<void> {
   let earliestMs = Infinity;
   let after: SortKey | null = null;
   record.addedUntilMs = Infinity;
+  const needed = await keysOfWaitingMessages(actor, nowMs);
 
   const removeKeys = async (): Promise<boolean> => {
     const rows = await KEYS.list(ledger, ROWS_PER_TURN, after);
     for (const [key, [untilMs]] of rows) {
-      if (untilMs <= nowMs) ledger.set(key, null);
+      if (untilMs <= nowMs && !needed.has(key)) ledger.set(key, null);
       else earliestMs = Math.min(earliestMs, untilMs);
       after = key;
     }
@@ -41,4 +48,25 @@ export async function removeExpired(actor: ActorParts): Promise<void> {
   else notes.expiresMs = Math.max(nextMs, nowMs + actor.definition.retentionMs / SWEEPS_MAX);
   record.mustSpillDeletions = true;
   await actor.commit();
+}
+
+/**
+ * The keys that must outlive their retention, because a message with the same key still waits. The mailbox is read
+ * first, so that a message that moves into the ledger meanwhile is not missed.
+ */
+async function keysOfWaitingMessages(actor: ActorParts, nowMs: number): Promise<Set<SortKey>> {
+  const keys = new Set<SortKey>();
+  const add = (message: Message): void => {
+    if (message.idempotencyKey !== undefined) keys.add(KEYS.keyOf(digestOf(message)));
+  };
+  for await (const entry of listRegisters(registersAt(actor.at), mailboxRange(actor)))
+    for (const message of (entryIn(entry) as Entry)[0]) add(message);
+  await readCommitted(actor.at, actor, async ({ ledger }) => {
+    for (const section of [RETRY, PARKED]) for await (const message of section.values(ledger)) add(message);
+    for await (const message of DELAYED.values(ledger)) {
+      if (message.dueMs > nowMs) break;
+      add(message);
+    }
+  });
+  return keys;
 }

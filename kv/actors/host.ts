@@ -6,6 +6,7 @@ import { Exit, isExit, type Pid, type Self } from '../../runtime/index.ts';
 import { innerOf, onAbort, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
 import { asStoreError } from '../errors.ts';
 import { markInternal, sleepInProcess } from '../servers/processes.ts';
+import { within } from '../waiting.ts';
 import { acquire } from '../coordination/locks/acquire.ts';
 import type { LockHold } from '../coordination/locks/hold.ts';
 import { lockLostReason } from '../coordination/locks/process-lock.ts';
@@ -14,6 +15,7 @@ import { SHARED } from '../coordination/lock-server/queue.ts';
 import { shardOfActor } from '../coordination/placement/choice.ts';
 import type { Members } from '../coordination/placement/members.ts';
 import { Rebalancer, type Pace } from '../coordination/placement/rebalancer.ts';
+import { AbandonedHeads } from './abandoned.ts';
 import { Activation, type ActivationHost } from './activation.ts';
 import { capacityAt, type Capacity } from './capacity.ts';
 import { channelAt } from './channels.ts';
@@ -83,6 +85,7 @@ class Host implements ActivationHost {
   readonly slots: Slots = new Slots(() => this.profile.definition.concurrency);
   readonly taskSlots: Slots = new Slots(() => this.profile.definition.concurrency);
   readonly finder: Finder;
+  readonly abandoned: AbandonedHeads;
   readonly capacity: Capacity;
   readonly claimants: Set<Activation> = new Set();
   hold!: LockHold;
@@ -113,11 +116,10 @@ class Host implements ActivationHost {
     const owns = (shard: number): boolean => self.pid.equals(this.members.ownerOf(shard));
     const patrolling = { at, type, signal: this.#serving.signal, owns };
     this.finder = new Finder(patrolling, courier, this.slots);
-    this.wakeups = new Wakeups({
-      ...patrolling,
-      wakeupsPerSecond,
-      wake: (key, register) => caller.call({ key, method: WAKE, args: register }, definition.timeoutMs),
-    });
+    const wake = (key: string, register = ''): Promise<unknown> =>
+      caller.call({ key, method: WAKE, args: register }, definition.timeoutMs);
+    this.wakeups = new Wakeups({ ...patrolling, wakeupsPerSecond, wake });
+    this.abandoned = new AbandonedHeads({ ...patrolling, pid: self.pid, members: this.members, wake });
   }
 
   get profile(): ClassProfile {
@@ -148,6 +150,7 @@ class Host implements ActivationHost {
     this.members.read().catch(ignoreStoreError);
     void this.wakeups.patrol.run();
     void this.finder.patrol.run();
+    this.abandoned.searchLater();
     while (!this.#isStopping || this.#hasActivation(() => true)) {
       const message = await (this.#isStopping
         ? self.receive({ timeoutMs: RELEASE_MS, otherwise: LATE })
@@ -156,6 +159,7 @@ class Host implements ActivationHost {
       if (isActorCall(message)) this.#onCall(message);
       else answerAsSupervisor(self, message, this.#activations);
     }
+    await within(this.abandoned.onReleased(), this.at.env, RELEASE_MS);
   }
 
   reply(call: ActorCall, answer: ActorAnswer): void {
@@ -195,7 +199,7 @@ class Host implements ActivationHost {
       onLost: () => innerOf(this.process).end(lockLostReason(this.type)),
       onStopping: () => {
         this.#serving.abort();
-        for (const activation of this.#activations.values()) activation.retire();
+        for (const activation of this.#activations.values()) activation.handOver();
         this.at.send(this.pid, this.pid, null);
       },
     });
@@ -251,12 +255,13 @@ class Host implements ActivationHost {
   readonly #onMembersChanged = (): void => {
     this.wakeups.patrol.searchSoon();
     this.finder.patrol.searchSoon();
+    this.abandoned.searchLater();
     this.#rebalancer.request();
   };
 
   *#retireMisplaced(): Iterable<void> {
     for (const [key, activation] of this.#activations)
-      if (!this.pid.equals(this.members.place(shardOfActor(key)) ?? this.pid)) yield activation.retire();
+      if (!this.pid.equals(this.members.place(shardOfActor(key)) ?? this.pid)) yield activation.handOver();
   }
 
   #onExit(): void {

@@ -18,17 +18,17 @@ interface KeyedRequest {
 export class KeyUse {
   readonly #record: ActorRecord;
   readonly #request: KeyedRequest;
-  readonly #nowMs: number;
+  readonly #sentMs: number;
   readonly #retentionMs: number;
-  /** It includes the method, because each method has its own keys. */
   readonly #digest: string;
 
-  constructor(record: ActorRecord, request: KeyedRequest, nowMs: number, retentionMs: number) {
+  /** `sentMs` decides whether the key has expired, because a duplicate may wait for longer than the retention. */
+  constructor(record: ActorRecord, request: KeyedRequest, sentMs: number, retentionMs: number) {
     this.#record = record;
     this.#request = request;
-    this.#nowMs = nowMs;
+    this.#sentMs = sentMs;
     this.#retentionMs = retentionMs;
-    this.#digest = shortHash(`${request.method} ${request.idempotencyKey}`);
+    this.#digest = digestOf(request);
   }
 
   /** The outcome that the request gets instead of running, or null. It is a promise only if a page has to be read. */
@@ -46,14 +46,19 @@ export class KeyUse {
 
   #outcomeOf(row: KeyRow | null, call: string): Outcome | null {
     const forgotten = (): Outcome => failed(actorError('actor_call_forgotten', 'unknown', { call }));
-    if (row === null || row[0] < this.#nowMs) {
-      const forgottenMs = Math.max(this.#record.results.keysForgottenMs, this.#nowMs - this.#retentionMs);
+    if (row === null || row[0] < this.#sentMs) {
+      const forgottenMs = Math.max(this.#record.results.keysForgottenMs, this.#sentMs - this.#retentionMs);
       return (this.#request.firstSentAt ?? Infinity) <= forgottenMs ? forgotten() : null;
     }
     const [, outcome, args] = row;
     if (args === undefined || args === argumentsDigestOf(this.#request)) return outcome ?? forgotten();
     return failed(actorError('actor_key_reused', 'not-applied', { call }));
   }
+}
+
+/** The name of a key in the ledger. It includes the method, because each method has its own keys. */
+export function digestOf({ method, idempotencyKey }: KeyedRequest): string {
+  return shortHash(`${method} ${idempotencyKey}`);
 }
 
 /** A retry may list the properties of an argument in another order, or leave out a final `undefined`. */

@@ -4,7 +4,7 @@
  */
 import { bytesOf, type RegisterKey } from '../backends/registers.ts';
 import { parkedMarkKey, wakeupKey, type Address, type Serial } from './addresses.ts';
-import { nextDueMs, type ActorRecord } from './record.ts';
+import { nextDueMs, type ActorRecord, type Notes } from './record.ts';
 
 export interface MarkChanges {
   readonly created: (readonly [key: RegisterKey, bytes: string])[];
@@ -40,9 +40,9 @@ export function updateMarks(
     else changes.created.push([wakeupKey(address, (notes.wakeup = [dueMs, ...nextSerial()])), bytesOf(0)]);
   }
   if (isMarkStale) {
-    const isBlocked = notes.isBlocked === true;
+    const isBlocked = parkedMarkOf(notes);
     if (parkedMark !== undefined) changes.obsolete.add(parkedMarkKey(address, parkedMark[0]));
-    if (notes.parked === undefined) delete notes.parkedMark;
+    if (isBlocked === undefined) delete notes.parkedMark;
     else
       changes.created.push([
         parkedMarkKey(address, (notes.parkedMark = [nextSerial(), isBlocked])[0]),
@@ -54,5 +54,10 @@ export function updateMarks(
 
 /** Whether the next write changes the mark of parked messages. */
 export function isParkedMarkStale({ notes }: ActorRecord): boolean {
-  return (notes.parked === undefined ? undefined : notes.isBlocked === true) !== notes.parkedMark?.[1];
+  return parkedMarkOf(notes) !== notes.parkedMark?.[1];
+}
+
+/** Whether later messages wait, or undefined if the actor needs no mark. */
+function parkedMarkOf({ parked, isBlocked, isOverdue }: Notes): boolean | undefined {
+  return isOverdue ?? (parked === undefined ? undefined : isBlocked === true);
 }

@@ -69,14 +69,16 @@ export interface Notes {
   parked?: number;
   /** A parked message holds up the later ones. */
   isBlocked?: true;
+  /** The failed message has waited for a deploy for so long that it is reported like a parked one. */
+  isOverdue?: true;
   /** The time in the position of the actor's latest entry. */
   sentMs?: number;
   /** Changes whenever a receiver may have missed a notice (mail/courier.ts). */
   doubt?: string;
   /** The repairs that were made while the actor slept. Its next host logs them. */
   repairs?: readonly (readonly [action: string, by: string])[];
-  /** The id of the event log, the number of its oldest event, and the number of its next one. */
-  events?: readonly [log: string, first: number, next: number];
+  /** The digest of the event log, the number of its oldest event, and the number of its next one. */
+  events?: readonly [digest: string, first: number, next: number];
 }
 
 /** The number of messages that the actor has taken from an entry that may still exist. */

@@ -89,7 +89,8 @@ export class Runner {
   ): T | Promise<T> {
     if (request.idempotencyKey === undefined || 'isStarted' in request) return run(finish);
     const [{ env }, record] = [this.#at, this.#record];
-    const key = new KeyUse(record, request, env.systemTime(), this.#instance.profile.definition.retentionMs);
+    const sentMs = 'id' in request ? request.sentMs : env.systemTime();
+    const key = new KeyUse(record, request, sentMs, this.#instance.profile.definition.retentionMs);
     const useKey = (outcome: Outcome): T => {
       if (!hasReturned(outcome)) return finish(outcome);
       key.use(outcome, env.systemTime());

@@ -15,6 +15,7 @@ import { create, inBatches, remove } from './side-registers.ts';
 
 /** If an actor crashes with garbage or an outbox, it is woken after this time at the latest. */
 const CHORES_MS = 60_000;
+const GARBAGE_IDS_MAX = 1000;
 
 /** Writes the record, as it is at the call. A release lets any host claim the actor. Rejects with a `StoreError`. */
 export async function writeRecord(actor: ActorParts, isReleasing: boolean): Promise<void> {
@@ -45,9 +46,15 @@ export async function writeRecord(actor: ActorParts, isReleasing: boolean): Prom
   // The sweep looks for the pages that follow `lastPage`, which this write moves.
   const [spills] = await Promise.all([Promise.all(spilling), spilled.length > 0 && actor.swept, ...creating]);
   const pages = spills.flatMap(({ created }) => created);
+  const replaced = spills.flatMap((spill) => spill.replaced);
+  // A long list of garbage would not fit into the head, so it is stored as trees whose leaves are the replaced pages.
+  while (replaced.length > GARBAGE_IDS_MAX) {
+    const id = nextSerial();
+    pages.push([id, [[], replaced.splice(-GARBAGE_IDS_MAX)]]);
+    dropped.push([id, 1]);
+  }
   await Promise.all([inBatches(pages, ([id, page]) => record.pages.create(id, page)), shipment?.prepare()]);
 
-  const replaced = spills.flatMap((spill) => spill.replaced);
   const serial = nextSerial();
   const garbage =
     replaced.length + dropped.length === 0 ? null : ([GARBAGE.keyOf(serial), bytesOf([replaced, dropped])] as const);

@@ -1,9 +1,9 @@
-/** Runs the messages of one activation in order: first one that has failed, then the delayed ones, then the mailbox. */
+/** Runs the messages of one activation in order: first one that has failed, then the delayed ones and the mailbox. */
 import { Fifo } from '../../../runtime/internal.ts';
 import type { ActorParts } from '../actor-parts.ts';
 import { failureCodeOf, hasReturned, type Outcome } from '../messages.ts';
-import { DELAYED, RETRY, type HeldMessage } from '../rows/ledger.ts';
-import { holdForRetry, holdUntilDue, onFailure } from './failures.ts';
+import { DELAYED, RETRY } from '../rows/ledger.ts';
+import { holdForRetry, holdUntilDue, onFailure, takeRetry } from './failures.ts';
 import { Mailbox, type Delivery } from '../mail/mailbox.ts';
 
 const DELAYED_AT_ONCE = 64;
@@ -94,36 +94,36 @@ export class Deliverer {
     await Promise.all(Array.from({ length }, () => actor.perform(deliverNext)));
   }
 
+  /** A delayed message waits for the mail that was sent before its due time, because that mail may be due earlier. */
   async #read(): Promise<void> {
-    const actor = this.#actor;
-    const isDue = (actor.record.notes.delayedMs ?? Infinity) <= actor.at.env.systemTime();
-    const delayed = isDue ? await actor.perform(() => this.#readDelayed()) : [];
-    for (const delivery of delayed.concat(this.mailbox.hasWork ? await this.mailbox.next() : [])) {
+    const [actor, { mailbox }] = [this.#actor, this];
+    const nowMs = actor.at.env.systemTime();
+    const mail = mailbox.hasWork ? await mailbox.next() : [];
+    const untilMs = Math.min(nowMs, mail[0]?.message.sentMs ?? (mailbox.hasWork ? -Infinity : nowMs));
+    const isDue = (actor.record.notes.delayedMs ?? Infinity) <= untilMs;
+    const delayed = isDue ? await actor.perform(() => this.#readDelayed(untilMs)) : [];
+    for (const delivery of delayed.concat(mail)) {
       this.#pending.push(delivery);
       this.#pendingCount += 1;
     }
   }
 
-  async #readDelayed(): Promise<Delivery[]> {
+  async #readDelayed(untilMs: number): Promise<Delivery[]> {
     const { at, record } = this.#actor;
     const { ledger, notes } = record;
     const rows = await DELAYED.list(ledger, DELAYED_AT_ONCE);
-    const nowMs = at.env.systemTime();
-    const due = rows.filter(([, { dueMs }]) => dueMs <= nowMs);
+    const due = rows.filter(([, { dueMs }]) => dueMs <= untilMs);
     if (rows[0] === undefined) delete notes.delayedMs;
     else notes.delayedMs = rows[0][1].dueMs;
-    if (due.length === 0) record.touch(nowMs);
+    if (due.length === 0) record.touch(at.env.systemTime());
     return due.map(([key, { dueMs: _dueMs, ...message }]) => ({ message, take: () => ledger.set(key, null) }));
   }
 
   async #retry(): Promise<void> {
-    const { ledger, notes } = this.#actor.record;
-    const message = (await RETRY.get(ledger, 0)) as HeldMessage;
-    const take = (): void => {
-      RETRY.set(ledger, 0, null);
-      delete notes.retryMs;
-    };
-    return this.#deliver({ message, take });
+    const { record } = this.#actor;
+    const message = await RETRY.get(record.ledger, 0);
+    // An operator may have discarded it meanwhile.
+    if (message !== null) return this.#deliver({ message, take: () => takeRetry(record) });
   }
 
   #deliver(delivery: Delivery): void | Promise<void> {
@@ -138,7 +138,8 @@ export class Deliverer {
       const next = onFailure(actor, message, outcome, true);
       if (next !== null) holdForRetry(record, next);
     };
-    if (message.dueMs !== undefined) return (holdUntilDue(record, message, message.dueMs), finish(null));
+    const { dueMs } = message;
+    if (dueMs !== undefined) return (holdUntilDue(record, { ...message, sentMs: dueMs }, dueMs), finish(null));
     if (!actor.definition.readOnly.has(message.method)) return actor.runner.deliver(message, finish);
     const start = (): void => actor.tasks.add({ ...message, isStarted: true, dueMs: Math.floor(at.env.systemTime()) });
     return actor.runner.deliver(message, finish, start);

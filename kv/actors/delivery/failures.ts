@@ -2,6 +2,7 @@
 import { messageOf } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import type { ActorParts } from '../actor-parts.ts';
+import { OVERDUE_MS, overdueIn } from '../mail/parked.ts';
 import { failureCodeOf, labelOf, threw, valueOf, type Outcome } from '../messages.ts';
 import type { ActorRecord } from '../record.ts';
 import { DELAYED, PARKED, RETRY, type HeldMessage } from '../rows/ledger.ts';
@@ -23,8 +24,8 @@ export function onFailure(
   const code = failureCodeOf(outcome);
   const fields = { call: labelOf(type, key, message.method), id: message.id, detail: messageOf(valueOf(outcome)) };
   if (code === 'no_method' || code === 'state_too_new') {
-    if (message.awaitsDeploy !== true) log(at, { code: 'actor_message_waits', ...fields });
-    return { ...message, awaitsDeploy: true, dueMs: nowMs + DEPLOY_MS };
+    if (message.awaitsDeploy === undefined) log(at, { code: 'actor_message_waits', ...fields });
+    return { ...message, awaitsDeploy: message.awaitsDeploy ?? { sinceMs: nowMs, outcome }, dueMs: nowMs + DEPLOY_MS };
   }
   const attempts = message.attempts + 1;
   if (attempts < definition.attemptsMax && code !== 'key_reused') {
@@ -32,7 +33,7 @@ export function onFailure(
       Math.min(definition.retryMs * 2 ** message.attempts, Math.max(RETRY_MS_MAX, definition.retryMs)),
     );
     log(at, { code: 'actor_message_failed', ...fields, retryMs });
-    return { ...message, attempts, dueMs: nowMs + retryMs };
+    return { ...message, attempts, awaitsDeploy: undefined, dueMs: nowMs + retryMs };
   }
   // A message that reuses a key is most likely a duplicate, on which no later message depends.
   const isBlocking = isOrdered && definition.afterParking === 'wait' && code !== 'key_reused';
@@ -48,6 +49,13 @@ export function onFailure(
 export function holdForRetry({ ledger, notes }: ActorRecord, { dueMs = 0, ...message }: HeldMessage): void {
   RETRY.set(ledger, 0, message);
   notes.retryMs = dueMs;
+  if (dueMs > (message.awaitsDeploy?.sinceMs ?? Infinity) + OVERDUE_MS) notes.isOverdue = true;
+}
+
+export function takeRetry({ ledger, notes }: ActorRecord): void {
+  RETRY.set(ledger, 0, null);
+  delete notes.retryMs;
+  delete notes.isOverdue;
 }
 
 export function holdUntilDue({ ledger, notes }: ActorRecord, message: HeldMessage, dueMs: number): void {
@@ -61,10 +69,12 @@ export function holdUntilDue({ ledger, notes }: ActorRecord, message: HeldMessag
  */
 export async function findParked(record: ActorRecord, id: string): Promise<((isRetried: boolean) => void) | null> {
   const { ledger, notes } = record;
+  // It is retried every few seconds in any case.
+  if ((await overdueIn(ledger, notes))?.id === id) return (isRetried) => void (isRetried || takeRetry(record));
   const row = await PARKED.get(ledger, id);
   if (row === null) return null;
   const { outcome: _outcome, parkedMs: _parkedMs, isBlocking, ...rest } = row;
-  const message = { ...rest, attempts: 0, dueMs: 0 };
+  const message = { ...rest, attempts: 0, awaitsDeploy: undefined, dueMs: 0 };
   return (isRetried) => {
     PARKED.set(ledger, id, null);
     if (notes.parked === 1) delete notes.parked;

@@ -167,7 +167,7 @@ export class Mailbox {
     const [id, messages] = [idOf(position), entryIn(found)?.[0] ?? []];
     const first = taken.get(id)?.[1] ?? 0;
     return (first === ALL_TAKEN ? [] : messages.slice(first)).map((message, i) => ({
-      message: { ...message, id: idOf(position, first + i), attempts: 0 },
+      message: { ...message, id: idOf(position, first + i), sentMs: position[0], attempts: 0 },
       take: () => {
         const isLast = first + i + 1 === messages.length;
         taken.set(id, [position, isLast ? ALL_TAKEN : first + i + 1]);

@@ -7,9 +7,14 @@ import type { SortKey } from '../../order.ts';
 import { MAIL, PARKED_SHARD, parseMailKey, rangeIn, type Address } from '../addresses.ts';
 import { readCommitted } from '../committed.ts';
 import { valueOf } from '../messages.ts';
-import { PARKED, type ParkedRow } from '../rows/ledger.ts';
+import type { Notes } from '../record.ts';
+import { PARKED, RETRY, type ParkedRow } from '../rows/ledger.ts';
+import type { Rows } from '../rows/rows.ts';
 
-/** A message that has used up its attempts. Pass it to `Actors.retry` or `Actors.discard`. */
+/**
+ * A message that has used up its attempts, or has waited for a deploy for a minute. Pass it to `Actors.retry` or
+ * `Actors.discard`.
+ */
 export interface ParkedMessage {
   /** The key of the actor. */
   readonly key: string;
@@ -25,6 +30,16 @@ export interface ParkedMessage {
 }
 
 const ROWS_PER_READ = 64;
+/** After this time, a message that waits for a deploy is reported like a parked one. Its method may be gone. */
+export const OVERDUE_MS = 60_000;
+
+/** The message that has waited too long for a deploy, in the form of a parked one. */
+export async function overdueIn(ledger: Rows, notes: Readonly<Notes> | undefined): Promise<ParkedRow | null> {
+  const message = notes?.isOverdue === true ? await RETRY.get(ledger, 0) : null;
+  if (message?.awaitsDeploy === undefined) return null;
+  const { sinceMs, outcome } = message.awaitsDeploy;
+  return { ...message, outcome, parkedMs: sinceMs + OVERDUE_MS, isBlocking: true };
+}
 
 /** Lists the messages of one actor, or of all. Rejects with a `StoreError`. */
 export async function* listParked(at: Scheduler, type: string, only?: string): AsyncGenerator<ParkedMessage, void> {
@@ -40,23 +55,23 @@ export async function* listParked(at: Scheduler, type: string, only?: string): A
 async function* parkedOf(at: Scheduler, address: Address): AsyncGenerator<ParkedMessage, void> {
   for (let after: SortKey | null = null; ;) {
     const from: SortKey | null = after;
-    const rows: (readonly [SortKey, ParkedRow])[] = await readCommitted(at, address, ({ ledger }) =>
-      PARKED.list(ledger, ROWS_PER_READ, from),
+    const [rows, overdue]: [(readonly [SortKey, ParkedRow])[], ParkedRow | null] = await readCommitted(
+      at,
+      address,
+      ({ stored, ledger }) => Promise.all([PARKED.list(ledger, ROWS_PER_READ, from), overdueIn(ledger, stored?.notes)]),
     );
-    for (const [sortKey, { id, method, args, outcome, attempts, parkedMs, isBlocking }] of rows) {
-      const parkedAt = new Date(parkedMs);
-      yield {
-        key: address.key,
-        id,
-        method,
-        args: decodeValue(args) as unknown[],
-        error: valueOf(outcome),
-        attempts,
-        parkedAt,
-        isBlocking,
-      };
+    for (const [sortKey, row] of rows) {
+      yield messageOf(address, row);
       after = sortKey;
     }
-    if (rows.length < ROWS_PER_READ) return;
+    if (rows.length === ROWS_PER_READ) continue;
+    if (overdue !== null) yield messageOf(address, overdue);
+    return;
   }
+}
+
+function messageOf({ key }: Address, row: ParkedRow): ParkedMessage {
+  const { id, method, attempts, isBlocking } = row;
+  const [args, error] = [decodeValue(row.args) as unknown[], valueOf(row.outcome)];
+  return { key, id, method, args, error, attempts, parkedAt: new Date(row.parkedMs), isBlocking };
 }

@@ -12,9 +12,11 @@ import type { Subtree } from './tree.ts';
 /** A message that the actor has taken from its mailbox, and has not finished. */
 export interface HeldMessage extends Message {
   readonly id: string;
+  /** The system time of the send. A delayed message counts as sent when it is due. */
+  readonly sentMs: number;
   readonly attempts: number;
-  /** Its method or the actor's state version was unknown to the host. */
-  readonly awaitsDeploy?: true;
+  /** Its method or the actor's state version has been unknown to the host since then. */
+  readonly awaitsDeploy?: { readonly sinceMs: number; readonly outcome: Outcome } | undefined;
   /** It has been a task, and has used up its idempotency key by that. */
   readonly isStarted?: true;
 }
@@ -27,6 +29,11 @@ export interface ParkedRow extends HeldMessage {
 
 /** The outcome is null if it was dropped for its size. `args` is a digest, which format 1 does not have. */
 export type KeyRow = readonly [untilMs: number, outcome: Outcome | null, args?: string];
+
+/** `before` is the digest of the log before this event (event-log.ts). */
+export type EventRow = readonly [untilMs: number, number: number, event: string, before: string];
+
+const ROWS_PER_READ = 64;
 
 /** The rows of one kind. Their keys begin with a letter, which is stored and must never change. */
 export class Section<Name, Value> {
@@ -53,6 +60,17 @@ export class Section<Name, Value> {
     return rows.map(([key, value]) => [key, decodeValue(value) as Value]);
   }
 
+  async *values(ledger: Rows): AsyncGenerator<Value, void> {
+    for (let after: SortKey | null = null; ;) {
+      const rows: (readonly [SortKey, Value])[] = await this.list(ledger, ROWS_PER_READ, after);
+      for (const [key, value] of rows) {
+        after = key;
+        yield value;
+      }
+      if (rows.length < ROWS_PER_READ) return;
+    }
+  }
+
   set(ledger: Rows, name: Name, value: Value | null): void {
     ledger.set(this.keyOf(name), value === null ? null : bytesOf(value));
   }
@@ -67,7 +85,7 @@ type Queue = Section<readonly [dueMs: number, id: string], HeldMessage & { reado
 
 /** By the digest of a method and an idempotency key. */
 export const KEYS: Section<string, KeyRow> = new Section('k');
-export const EVENTS: Section<number, readonly [untilMs: number, number: number, event: string]> = new Section('e');
+export const EVENTS: Section<number, EventRow> = new Section('e');
 export const DELAYED: Queue = new Section('d');
 /** The messages to read-only methods, which run outside the actor's turn. */
 export const TASKS: Queue = new Section('t');

@@ -4,7 +4,7 @@
  */
 import { termToText } from '../../../runtime/internal.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
-import { ACTOR_PREFIX, actorIn, nextDueMs, type StoredActor } from '../../actors/record.ts';
+import { ACTOR_PREFIX, actorIn, exists, nextDueMs, type StoredActor } from '../../actors/record.ts';
 import { MAIL, WAKEUP_PREFIX } from '../../actors/addresses.ts';
 import { prefixOf } from '../../backends/registers.ts';
 import { liveCell } from '../../bucket/operations/lifetime.ts';
@@ -146,9 +146,13 @@ async function create(entry: BackupEntry, parent: Cell | null, signal: AbortSign
   return outcome.kind === 'applied' || matches(outcome.cell, entry) ? 'restored' : 'conflicting';
 }
 
-/** Wakes a restored actor once, if anything is pending. It then creates the wake-up that it needs. */
+/**
+ * Wakes a restored actor once, if anything is pending. It then creates the wake-up that it needs. An actor that was
+ * active without having stored anything is woken too, because only its release deletes its head.
+ */
 async function createWakeup(actor: BackupEntry, signal: AbortSignal): Promise<void> {
-  const dueMs = nextDueMs(actorIn({ bytes: actor.value }) as StoredActor);
+  const stored = actorIn({ bytes: actor.value }) as StoredActor;
+  const dueMs = stored.owner !== null && !exists(stored) ? 0 : nextDueMs(stored);
   const key = WAKEUP_PREFIX + actor.key.slice(ACTOR_PREFIX.length);
   if (dueMs !== Infinity) await create({ ...actor, key, value: termToText(dueMs) }, null, signal);
 }

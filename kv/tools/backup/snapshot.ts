@@ -1,5 +1,5 @@
 /** The keys of a store at one moment, and which of them belong in a backup. */
-import { WAKEUP_PREFIX } from '../../actors/addresses.ts';
+import { HOSTS, WAKEUP_PREFIX } from '../../actors/addresses.ts';
 import { prefixOf } from '../../backends/registers.ts';
 import { LEASE_PREFIX } from '../../coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
@@ -30,8 +30,15 @@ export interface ArchivedStore {
   raiseVersions(buckets: readonly string[], version: number): Promise<number>;
 }
 
-/** Locks, leases and the cookie end with their store. A restore derives the wake-up registers from the actors. */
-const OMITTED_PREFIXES = [lockPrefix(), LEASE_PREFIX, WAKEUP_PREFIX, prefixOf('$node'), prefixOf('$sweep')];
+/** Locks, leases, hosts and the cookie end with their store. A restore derives the wake-ups from the actors. */
+const OMITTED_PREFIXES = [
+  lockPrefix(),
+  LEASE_PREFIX,
+  WAKEUP_PREFIX,
+  prefixOf(HOSTS),
+  prefixOf('$node'),
+  prefixOf('$sweep'),
+];
 
 /** Yields the entries of each page, together with the number of keys that the page had. */
 export async function* entriesOf(snapshot: Snapshot, bucket: string): AsyncGenerator<readonly [BackupEntry[], number]> {

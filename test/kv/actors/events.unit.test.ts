@@ -1,9 +1,10 @@
 /** The event log of an actor, and its subscribers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { actorKey } from '../../../kv/actors/record.ts';
 import type { ActorEvent, ActorEventsOptions } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { keysUpTo, onOneNode, simulateActors, simulated } from './kit.ts';
+import { keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
 import { Table } from './table.ts';
 
 async function take(count: number, options: ActorEventsOptions = {}): Promise<ActorEvent[]> {
@@ -117,4 +118,21 @@ test('the events after the cursor of a snapshot are exactly those that follow it
     const { cursor } = await subjects.snapshot('a');
     await subjects.get('a').publish([3]);
     assert.deepEqual(eventsIn(await take(1, { after: cursor })), [3]);
+  }));
+
+test('a cursor of an event that the store has lost is refused, also when its number is used again', () =>
+  onOneNode(Table, { idleMs: 500 }, async (subjects, { registers }) => {
+    await subjects.get('a').publish(['kept']);
+    const { cursor: kept } = await subjects.snapshot('a');
+    await sleep(1000);
+    const backup = await registers.read(actorKey(TYPE, 'a'));
+    await subjects.get('a').publish(['lost 1', 'lost 2']);
+    const { cursor: lost } = await subjects.snapshot('a');
+    await sleep(1000);
+    await registers.change(actorKey(TYPE, 'a'), () => backup.bytes);
+    for (const event of ['new 1', 'new 2', 'new 3']) {
+      await subjects.get('a').publish([event]);
+      await assert.rejects(take(1, { after: lost }), { code: 'cursor_too_old' });
+    }
+    assert.deepEqual(eventsIn(await take(3, { after: kept })), ['new 1', 'new 2', 'new 3']);
   }));

@@ -1,11 +1,13 @@
 /** Messages, rows, idempotency keys and events that are done leave no register behind. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HOSTS, rangeIn } from '../../../kv/actors/addresses.ts';
+import { actorKey } from '../../../kv/actors/record.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { StoreError, type ParkedMessage } from '../../../kv/index.ts';
 import { never, sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, itemsOf, Journal, keysUpTo, onOneNode, simulateActors, simulated } from './kit.ts';
+import { countBySpace, itemsOf, Journal, keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
 import { Table } from './table.ts';
 
 /** Longer than an actor takes to come back for its garbage twice. */
@@ -114,3 +116,35 @@ test("pages that a failed activation creates after its successor's sweep are del
     await sleep(CHORES_MS);
     assert.deepEqual(await countBySpace(), { $actor: 1, $page: pages });
   }));
+
+test('the heads of actors that were only read are deleted after their host has crashed', () =>
+  simulateActors(Table, { nodes: 1, actors: { idleMs: 5000 } }, async ({ cluster, subjects }) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() =>
+      Promise.all([subjects.get('kept').set(1, 1), ...keysUpTo(20).map((key) => subjects.get(key).get(1))]),
+    );
+    await cluster.advance(100);
+    cluster.crash(n1);
+    await cluster.restart(n1);
+    assert.deepEqual(await n1.run(countBySpace), { $actor: 21 });
+    await cluster.advance(CHORES_MS);
+    assert.deepEqual(await n1.run(countBySpace), { $actor: 1 });
+    const flags = await n1.run(() => registersAt(currentScheduler()).page(rangeIn(HOSTS, TYPE), 10));
+    assert.ok(flags.registers.length <= 1, 'only the running host has a flag');
+  }));
+
+test('a call that replaces thousands of pages keeps their list out of the head', () => {
+  class Archive extends Table {
+    archive(count: number): void {
+      for (let key = 0; key < count; key++) this.rows.set(key, 'x'.repeat(4200));
+    }
+  }
+  return onOneNode(Archive, { idleMs: 500 }, async (subjects, { registers }) => {
+    await subjects.get('a').archive(2500);
+    await subjects.get('a').clear(0, 2500);
+    const { bytes } = await registers.read(actorKey(TYPE, 'a'));
+    assert.ok((bytes as string).length < 25_000, `the head has ${bytes?.length} bytes`);
+    await sleep(CHORES_MS);
+    assert.deepEqual(await countBySpace(), { $actor: 1 });
+  });
+});

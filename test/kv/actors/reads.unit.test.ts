@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { actorKey } from '../../../kv/actors/record.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, Counter, labels, onOneNode, recordRun, TYPE } from './kit.ts';
+import { countBySpace, Counter, labels, onOneNode, recordRun, simulateActors, TYPE } from './kit.ts';
 import { Table } from './table.ts';
 
 class Stock extends Table {
@@ -137,5 +137,25 @@ test('peek and scan give the state in the form of their own class', () => {
     await subjects.get('a').add(3);
     const [newer, state] = [actors(TYPE, Newer, { host: false }), { total: 3, added: true }];
     assert.deepEqual([await newer.peek('a'), await newer.scan()], [state, [{ key: 'a', state }]]);
+  });
+});
+
+test('a slow read-only call does not hold up other calls while its actor moves', () => {
+  class Chat extends Counter {
+    async summarize(): Promise<string> {
+      await sleep(12_000);
+      return 'summary';
+    }
+  }
+  return simulateActors(Chat, { actors: { readOnly: ['summarize'] } }, async ({ cluster, on, byRole }) => {
+    const [owner, other] = await byRole();
+    const summary = on(other).summarize();
+    await cluster.advance(100);
+    const [stopped, startedMs] = [cluster.stop(owner), cluster.now.getTime()];
+    await cluster.advance(100);
+    assert.equal(await on(other).add(), 1);
+    assert.ok(cluster.now.getTime() - startedMs < 3000);
+    assert.equal(await summary, 'summary');
+    await stopped;
   });
 });

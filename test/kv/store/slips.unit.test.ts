@@ -1,7 +1,7 @@
 /** Tests that common mistakes work or say what to write, that iterators end while they wait, and the bound on calls. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { capacityOf } from '../../../kv/store/capacity.ts';
+import { capacityOf } from '../../../kv/calls/capacity.ts';
 import { kv, PaxosKV, withLock } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { spawn } from '../../../runtime/index.ts';
