@@ -57,6 +57,11 @@ export function sortPrefixOf(selector: Selector | null): SortKey {
   return ofTerm(decodeKey(selector.prefix)).slice(0, -END.length).slice(0, ORDERED_BYTES_MAX);
 }
 
+/** Whether a string has no lone surrogate. A prefix must not have one, or it could end inside a character. */
+export function isWellFormed(text: string): boolean {
+  return !LONE_SURROGATE.test(text);
+}
+
 export function rangeOfPrefix(prefix: SortKey): KeyRange {
   const stem = prefix.replace(/\xff+$/, '');
   if (stem === '') return ALL_KEYS;
@@ -70,7 +75,7 @@ export function rangeAfter({ from, to }: KeyRange, last: SortKey): KeyRange {
 
 function ofTerm(term: unknown): SortKey {
   if (typeof term === 'string' && UNESCAPED.test(term)) return STRING + term + END;
-  if (typeof term === 'string' && LONE_SURROGATE.test(term)) return ofIllFormed(term);
+  if (typeof term === 'string' && !isWellFormed(term)) return ofIllFormed(term);
   if (typeof term === 'number' && Number.isFinite(term)) return NUMBER + ofDouble(term) + NOT_ROUNDED;
   if (term instanceof Date && Number.isFinite(term.getTime())) return DATE + ofDouble(term.getTime());
   if (Array.isArray(term)) {

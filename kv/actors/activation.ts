@@ -73,7 +73,6 @@ export class Activation implements Resident, Turns, ProbedActor {
    */
   #isChoreNext = false;
   #isWaiting = false;
-  #isWanted = false;
   /** Set when the activation retires: the number of queued calls that it may still start, and the deadline for that. */
   #backlog: { calls: number; readonly untilMs: number } | null = null;
   /** The answer to all calls if the actor cannot run here. */
@@ -103,6 +102,11 @@ export class Activation implements Resident, Turns, ProbedActor {
 
   get isRetiring(): boolean {
     return this.#backlog !== null;
+  }
+
+  get isPinned(): boolean {
+    const tasksMs = this.#claimed?.record.notes.tasksMs ?? Infinity;
+    return (this.#aside?.size ?? 0) > 0 || tasksMs <= this.#host.at.env.systemTime();
   }
 
   perform<T>(work: () => T | Promise<T>): Promise<T> {
@@ -142,12 +146,6 @@ export class Activation implements Resident, Turns, ProbedActor {
   retire(): void {
     this.#backlog ??= { calls: this.#queue.size, untilMs: this.#host.at.env.now() + BACKLOG_MS };
     this.#resume();
-  }
-
-  /** Retires for another host, whose callers are waiting. */
-  handOver(): void {
-    this.#isWanted = true;
-    this.retire();
   }
 
   end(reason: unknown): void {
@@ -294,8 +292,7 @@ export class Activation implements Resident, Turns, ProbedActor {
 
   /** A slow read-only call must not hold up other calls. If it is cut off, its caller sends it to the successor. */
   async #awaitReads(replies: Promise<unknown>): Promise<void> {
-    while ((await within(replies, this.#host.at.env, BACKLOG_MS)) === null)
-      if (this.#isWanted || this.#queue.size > 0) return;
+    while ((await within(replies, this.#host.at.env, BACKLOG_MS)) === null) if (this.#queue.size > 0) return;
   }
 
   #rejectChores(actor: ActiveActor): void {

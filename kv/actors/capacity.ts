@@ -39,6 +39,8 @@ function bytesOf({ key, args }: ActorRequest): number {
 }
 
 export interface Resident {
+  /** It has tasks or read-only calls, which would start over if it left. It reports its size when they end. */
+  readonly isPinned: boolean;
   /** Makes the actor finish its calls and leave memory. */
   retire(): void;
 }
@@ -64,6 +66,8 @@ export class Capacity {
   readonly #sizes = new Map<Resident, number>();
   /** The actors that are not retiring, the least recently called first. */
   readonly #staying = new FifoSet<Resident>();
+  /** The actors whose turn to leave has come while they were pinned. Their bytes count as staying. */
+  readonly #pinned = new Set<Resident>();
   readonly #waiting = new Fifo<Applicant>();
   readonly #nested = new Fifo<Applicant>();
   readonly #claiming = new Set<Resident>();
@@ -93,7 +97,7 @@ export class Capacity {
     this.#sizes.set(actor, bytes);
     this.#bytes += bytes - before;
     this.#claiming.delete(actor);
-    if (this.#staying.delete(actor)) {
+    if (this.#staying.delete(actor) || this.#pinned.delete(actor)) {
       this.#staying.add(actor);
       this.#stayingBytes += bytes - before;
     }
@@ -105,7 +109,7 @@ export class Capacity {
     this.#sizes.delete(actor);
     this.#bytes -= bytes;
     this.#claiming.delete(actor);
-    if (this.#staying.delete(actor)) this.#stayingBytes -= bytes;
+    if (this.#staying.delete(actor) || this.#pinned.delete(actor)) this.#stayingBytes -= bytes;
     if (this.#stall !== 'stalled') this.#stall?.cancel();
     if (this.#stall !== 'stalled' || this.#bytes < this.#bytesMax) this.#stall = null;
     this.#balance();
@@ -131,11 +135,13 @@ export class Capacity {
       this.#staying.add(actor);
     }
     // Eviction begins before the limit, so that new actors need not wait for releases.
-    while (this.#stayingBytes > 0.9 * this.#bytesMax) {
-      const oldest = this.#staying.first as Resident;
+    for (let oldest; this.#stayingBytes > 0.9 * this.#bytesMax && (oldest = this.#staying.first) !== undefined;) {
       this.#staying.delete(oldest);
-      this.#stayingBytes -= this.#sizes.get(oldest) ?? 0;
-      oldest.retire();
+      if (oldest.isPinned) this.#pinned.add(oldest);
+      else {
+        this.#stayingBytes -= this.#sizes.get(oldest) ?? 0;
+        oldest.retire();
+      }
     }
   }
 }

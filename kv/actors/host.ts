@@ -199,7 +199,7 @@ class Host implements ActivationHost {
       onLost: () => innerOf(this.process).end(lockLostReason(this.type)),
       onStopping: () => {
         this.#serving.abort();
-        for (const activation of this.#activations.values()) activation.handOver();
+        for (const activation of this.#activations.values()) activation.retire();
         this.at.send(this.pid, this.pid, null);
       },
     });
@@ -261,7 +261,7 @@ class Host implements ActivationHost {
 
   *#retireMisplaced(): Iterable<void> {
     for (const [key, activation] of this.#activations)
-      if (!this.pid.equals(this.members.place(shardOfActor(key)) ?? this.pid)) yield activation.handOver();
+      if (!this.pid.equals(this.members.place(shardOfActor(key)) ?? this.pid)) yield activation.retire();
   }
 
   #onExit(): void {

@@ -4,7 +4,7 @@ import { nameInKey, type ListedRegister, type Page, type RegisterState } from '.
 import { assertValidOptions, POSITIVE_INTEGER, SIGNAL, type OptionRule, type OptionRules } from '../calls/options.ts';
 import { registersAt } from '../coordination/registers.ts';
 import { aborted } from '../errors.ts';
-import { rangeAfter, sortKeyOf, type KeyRange } from '../order.ts';
+import { isWellFormed, rangeAfter, sortKeyOf, type KeyRange } from '../order.ts';
 import { within } from '../waiting.ts';
 import { listing, type Listing } from './listing.ts';
 import { OpenedState } from './opened-state.ts';
@@ -33,7 +33,11 @@ export interface ActorKeysOptions {
 }
 
 const KEY: OptionRule = [isActorKey, `a string of up to ${KEY_LENGTH_MAX} characters`];
-const RULES: OptionRules = { prefix: KEY, after: KEY, limit: POSITIVE_INTEGER, signal: SIGNAL };
+const PREFIX: OptionRule = [
+  (key) => isActorKey(key) && isWellFormed(key as string),
+  `a string of up to ${KEY_LENGTH_MAX} whole characters`,
+];
+const RULES: OptionRules = { prefix: PREFIX, after: KEY, limit: POSITIVE_INTEGER, signal: SIGNAL };
 const KEYS_PER_PAGE = 500;
 
 export function listKeys(type: string, options: ActorKeysOptions): Listing<string> {

@@ -2,6 +2,7 @@
 import { onAbort, type Scheduler } from '../../runtime/internal.ts';
 import { Follower, type FollowerListener } from '../backends/follower.ts';
 import { MISSING, type RegisterKey, type RegisterState } from '../backends/registers.ts';
+import { capacityOf, READER_BYTES } from '../calls/capacity.ts';
 import { coordinationError } from '../coordination/error-messages.ts';
 import { clientAt } from '../coordination/lock-server/client.ts';
 import { registersAt } from '../coordination/registers.ts';
@@ -31,12 +32,17 @@ export interface WatchedHead extends RegisterState {
   readonly stored: StoredActor | null;
 }
 
-/** Yields the head at once, and then whenever it has changed. A slow consumer skips to the latest one. */
+/**
+ * Yields the head at once, and then whenever it has changed. A slow consumer skips to the latest one.
+ * Rejects with `overloaded` if the thread has too many watches.
+ */
 export async function* watchHead(
   at: Scheduler,
   key: RegisterKey,
   signal: AbortSignal,
 ): AsyncGenerator<WatchedHead, void> {
+  const capacity = capacityOf(at, 'watches');
+  if (capacity.load >= 1) return await capacity.refuse();
   const feeds = feedsAt.get(at) ?? new Map<RegisterKey, Feed>();
   const feed = feeds.get(key) ?? new Feed(at, key);
   feedsAt.set(at, feeds.set(key, feed));
@@ -46,6 +52,7 @@ export async function* watchHead(
   const unlisten = onAbort(signal, listener);
   feed.listeners.add(listener);
   feed.follower.follow(() => ((isFresh = true), resume()));
+  capacity.add(READER_BYTES);
   try {
     for (let yielded: WatchedHead | undefined; !signal.aborted;) {
       if (feed.error !== null) throw feed.error;
@@ -53,6 +60,7 @@ export async function* watchHead(
       else await new Promise<void>((resolve) => (resume = resolve));
     }
   } finally {
+    capacity.add(-READER_BYTES);
     unlisten();
     feed.listeners.delete(listener);
     if (feed.listeners.size === 0 && feeds.delete(key)) feed.close();

@@ -3,7 +3,15 @@ import { refuseNextTurn, currentEnv } from '../../../runtime/internal.ts';
 import { assertValidOptions, BOOLEAN, type OptionRule, type OptionRules } from '../../calls/options.ts';
 import { assertArgument } from '../../coordination/error-messages.ts';
 import { decodeValue, encodeKey, encodeValue, isName, unwrapChecked } from '../../key.ts';
-import { ORDERED_BYTES_MAX, rangeAfter, rangeOfPrefix, sortKeyOf, sortPrefixOf, type SortKey } from '../../order.ts';
+import {
+  isWellFormed,
+  ORDERED_BYTES_MAX,
+  rangeAfter,
+  rangeOfPrefix,
+  sortKeyOf,
+  sortPrefixOf,
+  type SortKey,
+} from '../../order.ts';
 import { assertItemSize } from '../item-size.ts';
 import type { Overlay, Rows } from './rows.ts';
 
@@ -58,7 +66,10 @@ function isRowKey(key: unknown): boolean {
 
 const KEY: OptionRule = [isRowKey, KEY_FORMS];
 const LIST_RULES: OptionRules = {
-  prefix: [(key) => isRowKey(key) && (typeof key === 'string' || Array.isArray(key)), 'a string or an array'],
+  prefix: [
+    (key) => isRowKey(key) && (typeof key === 'string' ? isWellFormed(key) : Array.isArray(key)),
+    'a string of whole characters, or an array',
+  ],
   after: KEY,
   before: KEY,
   reverse: BOOLEAN,

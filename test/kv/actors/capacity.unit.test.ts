@@ -15,7 +15,7 @@ test('a stall opens the reserve, and what does not fit into it is refused', () =
     for (let actor; (actor = claiming.shift()) !== undefined;) capacity.onUsed(actor, 0, 2e6);
   };
   const call = (name: string, isNested = false): void => {
-    const actor = { retire: () => undefined };
+    const actor = { isPinned: false, retire: () => undefined };
     const activate = (): Resident => (events.push(name), claiming.push(actor), actor);
     capacity.admit({ activate, refuse: () => events.push(`not ${name}`) }, isNested);
     finishClaims();
@@ -26,4 +26,22 @@ test('a stall opens the reserve, and what does not fit into it is refused', () =
   for (const fire of timers) fire();
   finishClaims();
   assert.deepEqual(events.slice(4), ['d', 'not e']);
+});
+
+test('an actor with a running task is passed over by evictions until the task has ended', () => {
+  const capacity = new Capacity({ setTimer: () => ({ cancel: () => undefined }) } as unknown as Env, 40e6);
+  const retired: string[] = [];
+  const use = (name: string, isPinned = false) => {
+    const actor = { isPinned, retire: () => void (retired.push(name), capacity.onEnded(actor)) };
+    capacity.admit({ activate: () => actor, refuse: () => assert.fail(name) }, false);
+    capacity.onUsed(actor, 0, 2e6);
+    return actor;
+  };
+  const working = use('working', true);
+  for (const name of 'abc') use(name);
+  assert.deepEqual(retired, ['a', 'b']);
+  working.isPinned = false;
+  capacity.onUsed(working, 0, 2e6);
+  for (const name of 'de') use(name);
+  assert.deepEqual(retired, ['a', 'b', 'c', 'working']);
 });

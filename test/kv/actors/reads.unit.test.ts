@@ -159,3 +159,24 @@ test('a slow read-only call does not hold up other calls while its actor moves',
     await stopped;
   });
 });
+
+test('a graceful stop lets a read-only call finish if no other call waits', () => {
+  class Chat extends Counter {
+    async summarize(): Promise<string> {
+      await sleep(5000);
+      return 'summary';
+    }
+  }
+  return simulateActors(Chat, { nodes: 1, actors: { readOnly: ['summarize'] } }, async ({ cluster, on }) => {
+    const summary = on(cluster.nodes[0]).summarize();
+    await cluster.advance(100);
+    assert.deepEqual(await Promise.all([summary, cluster.stop(cluster.nodes[0])]), ['summary', undefined]);
+  });
+});
+
+test('a prefix that ends inside a character is refused', () =>
+  onOneNode(Table, {}, async (subjects) => {
+    const prefix = 'hi😀'.slice(0, 3);
+    await assert.rejects(async () => subjects.keys({ prefix }), { code: 'invalid_value' });
+    await assert.rejects(subjects.get('a').list({ prefix }), { code: 'invalid_value' });
+  }));
