@@ -37,9 +37,10 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
 /**
  * The path prefixes of the files that run one at a time, after all others. Each of them keeps two cores busy with
  * several OS processes, and asserts that leases and calls do not time out. Beside other files, its nodes would wait for
- * the CPU for longer than a lease.
+ * the CPU for longer than a lease. The supervisor scenarios compare events within fixed real-time windows instead.
  */
 export const RUN_ALONE: readonly string[] = [
+  'conformance/supervisors.soak',
   'deployments/',
   'faults/faults.soak',
   'kv/coordination/locks/os-processes.int',

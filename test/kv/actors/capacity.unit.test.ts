@@ -32,7 +32,11 @@ test('an actor with a running task is passed over by evictions until the task ha
   const capacity = new Capacity({ setTimer: () => ({ cancel: () => undefined }) } as unknown as Env, 40e6);
   const retired: string[] = [];
   const use = (name: string, isPinned = false) => {
-    const actor = { isPinned, retire: () => void (retired.push(name), capacity.onEnded(actor)) };
+    const retire = () => {
+      retired.push(name);
+      capacity.onEnded(actor);
+    };
+    const actor = { isPinned, retire };
     capacity.admit({ activate: () => actor, refuse: () => assert.fail(name) }, false);
     capacity.onUsed(actor, 0, 2e6);
     return actor;
