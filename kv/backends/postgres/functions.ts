@@ -279,7 +279,7 @@ const deleteUnlocked = (table: string, condition: string): string =>
 
 const TOMBSTONES = 'namespace = ns AND id = ANY (deletion.ids) AND value IS NULL AND version < deletion.version';
 
-/** It waits for no lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. */
+/** It waits for no row lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. */
 const PURGE = define(
   'purge',
   'after bigint',
@@ -305,7 +305,10 @@ const PURGE = define(
   RETURN after || ' 1';`,
 );
 
-/** Without its row in quorate_servers, the next write records a recovery. */
+/**
+ * Without its row in quorate_servers, the next write records a recovery. The table lock keeps batches from committing
+ * between that record and its commit. Their versions would be above the recorded one, and would look like lost writes.
+ */
 const RESET = define(
   'reset',
   'known_generation bigint, version_min bigint',
@@ -316,6 +319,7 @@ const RESET = define(
   ON CONFLICT (namespace) DO UPDATE SET base = greatest(n.base, excluded.base),
     generation = CASE WHEN n.generation = known_generation THEN excluded.generation ELSE n.generation END;
   DELETE FROM quorate_servers WHERE namespace = ns;
+  LOCK TABLE quorate_batches IN SHARE ROW EXCLUSIVE MODE;
   RETURN NULL;`,
 );
 

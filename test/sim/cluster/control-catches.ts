@@ -93,7 +93,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'postgres-reads-join-late': by(1, /an operation returned/),
   'postgres-follows-once': by(1, /was not hinted/),
   'postgres-purges-when-busy': by(10, /tombstones were not purged/),
-  'postgres-versions-continue': by(26, VERSION_WENT_BACK),
+  'postgres-versions-continue': by(36, VERSION_WENT_BACK),
   'postgres-loss-unnoticed': by(62, /did not notice that the database has lost/),
 
   'redis-no-transfer': by(6, /members are complete but lack/),

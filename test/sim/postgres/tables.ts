@@ -164,6 +164,7 @@ export class Tables {
     const { generation, base } = (yield* tx.lock(this.#namespaces, '')) as Namespace;
     const changed = { generation: generation === known ? next : generation, base: Math.max(base, baseMin) };
     tx.set(this.#namespaces, '', { ...changed, server: null });
+    yield* tx.lockTable(this.#batches, 'share-row-exclusive');
   }
 
   *#recordChange(tx: Transaction, clock: number): Steps<Namespace> {
@@ -210,6 +211,7 @@ export class Tables {
       (last?: LastBatch) => (last?.batch ?? 0) === next.batch - 1,
     ];
     yield;
+    yield* tx.lockTable(this.#batches, 'row-exclusive');
     if (next.batch === 1 && [...this.#batches.committed.values()].some(({ id }) => id === next.id)) return false;
     // An UPDATE waits only for a row that matches in its snapshot.
     if (!isNext(tx.get(this.#batches, key)) || !isNext(yield* tx.lock(this.#batches, key))) return false;

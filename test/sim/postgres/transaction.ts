@@ -9,10 +9,14 @@
  */
 export type Steps<Result = void> = Generator<Transaction | 'before-lock' | undefined, Result, void>;
 
+/** A statement that writes takes `row-exclusive`, which conflicts only with the other mode. */
+type TableLock = 'row-exclusive' | 'share-row-exclusive';
+
 export class Table<Row> {
   committed: Map<string, Row> = new Map();
   /** Each lock with the row as its owner sees it. */
   readonly locks: Map<string, { readonly owner: Transaction; readonly row: Row | undefined }> = new Map();
+  readonly tableLocks: Map<Transaction, TableLock> = new Map();
 }
 
 /** After it has ended, the same object serves as the next transaction of its session. */
@@ -29,6 +33,14 @@ export class Transaction {
   *lock<Row>(table: Table<Row>, key: string): Steps<Row | undefined> {
     while (!this.#tryLock(table, key)) yield table.locks.get(key)?.owner;
     return this.get(table, key);
+  }
+
+  *lockTable<Row>({ tableLocks }: Table<Row>, mode: TableLock): Steps {
+    const findBlocker = (): Transaction | undefined =>
+      [...tableLocks].find(([owner, held]) => owner !== this && [held, mode].includes('share-row-exclusive'))?.[0];
+    for (let blocker; (blocker = findBlocker()) !== undefined;) yield blocker;
+    if (tableLocks.get(this) !== 'share-row-exclusive') tableLocks.set(this, mode);
+    this.atEnd(() => tableLocks.delete(this));
   }
 
   /** Changes a row that the transaction has locked, or inserts one with a unique key. Undefined deletes the row. */

@@ -36,12 +36,16 @@ function overwriting(ids: readonly string[], bytes: string | null = '\0'): Pick<
 }
 
 /** Resolves to a function that releases the lock. */
-async function lockRow(t: TestContext, id: string): Promise<() => Promise<unknown>> {
+async function lockRow(t: TestContext, id: string, where = 'quorate_values WHERE id'): Promise<() => Promise<unknown>> {
   const client = new pg.Client(server.url);
   await client.connect();
   t.after(() => client.end());
-  await client.query(`BEGIN; SELECT FROM quorate_values WHERE id = '${id}' FOR UPDATE`);
+  await client.query(`BEGIN; SELECT FROM ${where} = '${id}' FOR UPDATE`);
   return () => client.query('COMMIT');
+}
+
+async function countWaiting(): Promise<number> {
+  return (await server.query('SELECT FROM pg_locks WHERE NOT granted')).length;
 }
 
 test('a batch that a reset has overtaken does not lower a version', { skip }, async (t) => {
@@ -50,13 +54,30 @@ test('a batch that a reset has overtaken does not lower a version', { skip }, as
   await send('slow', 2, overwriting(['a', 'b']));
   const release = await lockRow(t, 'a');
   const slow = assert.rejects(send('slow', 3, overwriting(['a', 'b'])));
-  await until(async () => (await server.query('SELECT FROM pg_locks WHERE NOT granted')).length > 0, 'a waiting batch');
+  await until(async () => (await countWaiting()) > 0, 'a waiting batch');
   const { state } = await send('fast', 1, {}, { reset: { generation: 0, versionMin: 0 } });
   const { outcome } = await send('fast', 2, { ...overwriting(['b']), epoch: state.change?.epoch ?? 0 });
   await release();
   await slow;
   const { rows } = await send('fast', 3, {}, { reads: ['b'] });
   assert.deepEqual([rows[0]?.version], outcome?.versions);
+});
+
+test('a batch that runs beside a reset does not look like a lost write afterwards', { skip }, async (t) => {
+  const send = await open(t);
+  await send('busy', 1);
+  await send('resetting', 1);
+  const release = await lockRow(t, 'resetting', 'quorate_batches WHERE writer');
+  const reset = send('resetting', 2, {}, { reset: { generation: 0, versionMin: 0 } });
+  await until(async () => (await countWaiting()) === 1, 'a waiting reset');
+  let hasEnded = false;
+  const written = send('busy', 2, overwriting(['a']))
+    .then(({ outcome }) => outcome?.versions[0] ?? 0)
+    .catch((error) => (assert.equal(error.code, '40001'), 0))
+    .finally(() => (hasEnded = true));
+  await until(async () => hasEnded || (await countWaiting()) === 2, 'the batch');
+  await release();
+  assert.ok((await reset).state.versionBefore >= (await written));
 });
 
 test('the first two batches of a writer are not applied when they arrive a lap late', { skip }, async (t) => {
