@@ -32,6 +32,7 @@ import {
 import { callService, OPERATION_MS } from '../../coordination/lock-server/client.ts';
 import { asStoreError } from '../../errors.ts';
 import { incarnationAt } from '../incarnation.ts';
+import { isGuestName } from './guest-name.ts';
 import { BackendRelay } from './relay.ts';
 
 const COOKIE_KEY = registerKey('cookie', '$node', 'cookie', 'default');
@@ -130,7 +131,9 @@ export class Links {
     this.#admitted.add(node.name);
     const kind = this.kindOf(node.name);
     const isNeeded = kind === undefined && this.#thread.needsAllNodes;
-    if (kind === 'direct' || (!isNeeded && isOnOtherMachine(node.name))) return;
+    // A command dials for itself. A direct link from here could replace its relay, and so fail its only call.
+    const mayProbe = kind !== 'direct' && !isOnOtherMachine(node.name) && !isGuestName(node.name);
+    if (!isNeeded && !mayProbe) return;
     const dial = (): void => (isNeeded ? this.#thread.watchNode(node) : this.#thread.network?.probe(node.name));
     this.#adoptCookie().then(() => this.#signal.aborted || dial(), asStoreError);
   }

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, it, test, type TestContext } from 'node:test';
-import { kv, type QuorateOptions } from '../../../../kv/index.ts';
+import { kv, withLock, type QuorateOptions } from '../../../../kv/index.ts';
+import { guestTag } from '../../../../kv/node/instances/guest-name.ts';
 import { Exit, isDown, type Pid } from '../../../../runtime/index.ts';
+import { machineTag } from '../../../../runtime/internal.ts';
 import { Link } from '../../../faults/link.ts';
 import { freePort, unreachableName } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgres.ts';
@@ -114,5 +116,20 @@ describe('the relay through Postgres', { skip: skipWithoutPostgres() }, () => {
     await until(() => linkOf(a, b) === 'relay');
     link.set({ kind: 'open' });
     await until(() => linkOf(a, b) === 'direct' && linkOf(b, a) === 'direct');
+  });
+
+  it('is not replaced under a command, because an instance does not try a direct link to it', async (t) => {
+    const [{ url }, namespace] = [await PostgresServer.start(t), randomUUID()];
+    const start = async (name: string): Promise<Instance> =>
+      (await startInstances(t, 1, { postgres: url, namespace, name }))[0] as Instance;
+    const instance = await start(await unreachableName());
+    const command = await start(`quorate-${await freePort()}-${guestTag(machineTag(), process.pid)}_a@127.0.0.1`);
+    await command(() => withLock('lock', () => undefined));
+    // The instance learns of this lease after that of the command.
+    const later = await start(`quorate-${await freePort()}@127.0.0.1`);
+    await until(() => linkOf(instance, later) === 'direct');
+    assert.deepEqual(instance.quorate.node.nodes(), [nameOf(later)]);
+    assert.equal(await command.quorate.node.connect(nameOf(instance)), true);
+    await until(() => linkOf(command, instance) === 'relay');
   });
 });
