@@ -13,6 +13,7 @@ import {
 import { isString } from '../servers/shape.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
 import { Actor, methodsOf, type ActorClass, type ActorMigrations } from './actor.ts';
+import { isSqlRunner, type SqlRunner } from './sql-transaction.ts';
 
 /** The options of `actors`. They apply to this instance of the application. */
 export interface ActorsOptions<Method = never> {
@@ -65,10 +66,6 @@ export interface ActorCallOptions {
    */
   readonly firstSentAt?: number;
 }
-
-/** A `pg` client, or any function that runs SQL with the parameters `$1`, `$2` and so on. */
-export type SqlRunner = SqlQuery | { query: SqlQuery };
-type SqlQuery = (sql: string, values: string[]) => PromiseLike<unknown>;
 
 /** The options of `Actors.send`. They apply to every message through the stub. */
 export interface ActorSendOptions {
@@ -166,12 +163,6 @@ export function define(type: string, Class: ActorClass, options: ActorsOptions<s
     );
   const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => (value as unknown) !== undefined));
   return { type, Class, methods, readOnly: new Set(readOnly), ...versionsOf(Class), ...DEFAULTS, ...given };
-}
-
-/** A pool would run the statement on another connection, and so commit it at once. */
-function isSqlRunner(runner: unknown): boolean {
-  const { query, idleCount } = Object(runner) as { query?: unknown; idleCount?: unknown };
-  return typeof runner === 'function' || (typeof query === 'function' && idleCount === undefined);
 }
 
 function versionsOf(Class: ActorClass): Pick<Definition, 'stateVersion' | 'migrations'> {

@@ -1,20 +1,18 @@
 /** `Actors.send`: it joins the running call of an actor, the application's transaction, or nothing. */
-import { hasCode } from '../../runtime/index.ts';
 import { currentEnv, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
 import { assertValidOptions } from '../calls/options.ts';
 import { closedGate } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
 import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
-import { registersAt } from '../coordination/registers.ts';
 import { encodeValue, unwrapChecked } from '../key.ts';
-import { sortKeyOf } from '../order.ts';
 import { admit } from '../calls/capacity.ts';
 import { channelAt } from './channels.ts';
 import { assertItemSize } from './item-size.ts';
 import { actorError } from './error-messages.ts';
 import { labelOf } from './messages.ts';
-import { SEND_RULES, type ActorSendOptions, type Definition, type SqlRunner } from './options.ts';
+import { SEND_RULES, type ActorSendOptions, type Definition } from './options.ts';
 import { assertActorKey } from './record.ts';
+import { inserter } from './sql-transaction.ts';
 import { traceRequest } from './tracing.ts';
 import { currentTransaction } from './transaction.ts';
 import type { Message } from './entry.ts';
@@ -75,26 +73,4 @@ export function createSender(
     sender[method] = (...args: unknown[]): Promise<void> =>
       traceRequest('send', type, method, (trace) => send(method, args, trace));
   return sender;
-}
-
-/** The codes of a missing table, and of a missing namespace. */
-const WRONG_DATABASE = ['42P01', '23502'];
-
-/** The statement must be issued during the send. Later, it could follow the application's ROLLBACK and commit. */
-function inserter(
-  at: Scheduler,
-  operation: string,
-  runner: SqlRunner,
-): (entry: string, bytes: string) => Promise<void> {
-  const sql = registersAt(at).insertStatement();
-  if (sql === null) throw actorError('actor_transaction_mode', 'not-applied', { operation });
-  return async (entry, bytes) => {
-    const values = [sortKeyOf(entry), entry, bytes].map((text) => Buffer.from(text, 'latin1').toString('base64'));
-    try {
-      await ('query' in runner ? runner.query(sql, values) : runner(sql, values));
-    } catch (error) {
-      if (!WRONG_DATABASE.some((code) => hasCode(error, code))) throw error;
-      throw actorError('actor_transaction_database', 'not-applied', { operation }, error);
-    }
-  };
 }

@@ -46,17 +46,6 @@ export function callsIn(schema: string, namespace: string): Call {
   return (part, ...args) => `${name}.quorate_${part}${SUFFIX}(${first},${args.join()})`;
 }
 
-/**
- * See `Backend.insertStatement`. It fails in a database without the namespace. The version is the lowest one, because
- * no batch records it, and a higher one would look like a lost write after a restart (witness.ts).
- */
-export function renderInsert(schema: string, namespace: string): string {
-  const name = quoteName(schema);
-  const own = `SELECT namespace FROM ${name}.quorate_namespaces WHERE namespace = '${namespace}' AND format = ${FORMAT}`;
-  return `INSERT INTO ${name}.quorate_values (namespace, id, version, previous, key, value)
-VALUES ((${own}), decode($1, 'base64'), 1, 0, decode($2, 'base64'), decode($3, 'base64'))`;
-}
-
 export function renderExchange(call: Call, exchange: Exchange): string {
   const { follower, reset, batch, follows, hintsAfter } = exchange;
   const ids = listOf(batch?.writes.map(({ id }) => id) ?? []);

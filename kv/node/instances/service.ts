@@ -37,7 +37,7 @@ import type { Archive, Backend, BackendHost } from '../../backends/backend.ts';
 import type { ServerChange } from '../../backends/postgres/exchange.ts';
 import { connectToPostgres } from '../../backends/postgres/connection.ts';
 import { PostgresBackend } from '../../backends/postgres/postgres.ts';
-import { renderInsert } from '../../backends/postgres/sql.ts';
+import { renderInsert } from '../../backends/postgres/insert.ts';
 import { rangeOfBucket } from '../../backends/buckets/names.ts';
 import { rangeOf, type Page } from '../../backends/registers.ts';
 import { LEASES, leaseTimes } from '../../coordination/leases/lease.ts';
