@@ -78,7 +78,14 @@ export { cron } from './coordination/cron/cron.ts';
 export type { Scheduled } from './coordination/cron/cron.ts';
 export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/status.ts';
 export { Actor } from './actors/actor.ts';
-export type { ActorClass, ActorMigrations, ActorSender, ActorState, ActorStub } from './actors/actor.ts';
+export type {
+  ActorClass,
+  ActorMessageOptions,
+  ActorMigrations,
+  ActorSender,
+  ActorState,
+  ActorStub,
+} from './actors/actor.ts';
 export { actors } from './actors/actors.ts';
 export type { Actors } from './actors/actors.ts';
 export type { ActorEvent, ActorEventsOptions } from './actors/events.ts';

@@ -5,6 +5,7 @@
  */
 import { randomFillSync, randomInt } from 'node:crypto';
 import { monitorEventLoopDelay, performance, type IntervalHistogram } from 'node:perf_hooks';
+import { runInNewContext } from 'node:vm';
 import type { Directory } from './files.ts';
 
 /** A timer that was started with `Env.setTimer`. */
@@ -19,6 +20,8 @@ export interface Env {
   now(): number;
   /** Returns the wall clock time in milliseconds since the Unix epoch. */
   systemTime(): number;
+  /** Like `systemTime`, but the same on all threads even if a test has replaced `Date.now` on one. @internal */
+  machineTime?(): number;
   /** Simulations only: registers cleanup that runs when the simulated OS process crashes or exits. @internal */
   atEnd?(fn: () => void): void;
   /** Returns a uniformly distributed number in [0, 1). It must not be used for secrets. */
@@ -61,9 +64,12 @@ const LONG_DELAY_MS = 100;
 
 const atNextTick = (fn: () => void): void => process.nextTick(fn);
 
+let pristineNow: (() => number) | undefined;
+
 export const realEnv: Env = {
   now: () => performance.now(),
   systemTime: () => Date.now(),
+  machineTime: () => (pristineNow ??= runInNewContext('Date.now') as () => number)(),
   // Math.random is avoided because an application may seed or replace it, which would give all nodes the same ballots.
   random: () => (randomInt(2 ** 26) * 2 ** 27 + randomInt(2 ** 27)) / 2 ** 53,
   randomBytes: (size) => randomFillSync(new Uint8Array(size)),

@@ -103,7 +103,7 @@ export {
 } from './process/assert-options.ts';
 export { currentSelf, isThenable, runAs, runOutside } from './process/context.ts';
 export { isCleanExit, type ServerInfo } from './process/crash.ts';
-export { createDeadError, ProcessError, reasonOf } from './process/exit.ts';
+export { createDeadError, ProcessError, reasonOf, stackLines } from './process/exit.ts';
 export { unwrapSelf } from './process/targets.ts';
 export { assertAlive, neverResume, withTurnBudget, flushTo, innerOf } from './process/internal-self.ts';
 export {

@@ -16,12 +16,12 @@ class Customer extends Actor {
     if (this.state.credit < PRICE) throw new RangeError('You have no credit left.');
     this.state.credit -= PRICE;
     this.emit(`You paid for seat ${seat}. Your credit is €${this.state.credit}.`);
-    void shows.send(SHOW).book(seat, this.key);
+    this.send(shows, SHOW).book(seat, this.key);
   }
 
   confirm(seat: number): void {
     this.emit(`Seat ${seat} is yours.`);
-    void customers.send(this.key).mailTicket(seat);
+    this.send(customers, this.key).mailTicket(seat);
   }
 
   refund(seat: number): void {
@@ -40,10 +40,10 @@ class Show extends Actor {
   owners = this.storage<number, string>('owners');
 
   async book(seat: number, customer: string): Promise<void> {
-    if ((await this.owners.get(seat)) !== undefined) return customers.send(customer).refund(seat);
+    if ((await this.owners.get(seat)) !== undefined) return this.send(customers, customer).refund(seat);
     this.owners.set(seat, customer);
     this.state.sold += 1;
-    return customers.send(customer).confirm(seat);
+    this.send(customers, customer).confirm(seat);
   }
 
   soldSeats(): Promise<{ key: number; value: string }[]> {

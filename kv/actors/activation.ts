@@ -282,6 +282,8 @@ export class Activation implements Resident, Turns, ProbedActor {
     const { committer, instance } = actor;
     this.#rejectChores(actor);
     if (this.#aside !== null && this.#aside.size > 0) await this.#awaitReads(Promise.all(this.#aside.values()));
+    instance.undoLateChanges();
+    instance.storeRandomValues(true);
     await committer.whenDurable(true);
     await committer.flushing;
     this.isReleasing = true;

@@ -2,6 +2,14 @@
 import { actorError } from './error-messages.ts';
 import { RowCollection, type Collection, type RowAccess, type RowKey } from './rows/collection.ts';
 
+/** The options of `this.send`. They apply to every message through the stub. */
+export interface ActorMessageOptions {
+  /** The message runs no sooner than this many milliseconds from now. */
+  readonly delayMs?: number;
+  /** Makes the method run once per idempotency key. Calls and messages share the keys of a method. */
+  readonly idempotencyKey?: string;
+}
+
 /** What an instance needs from its activation. */
 export interface ActorContext extends RowAccess {
   readonly key: string;
@@ -9,6 +17,7 @@ export interface ActorContext extends RowAccess {
   readonly callId: string;
   setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void;
   cancelTimer(name: string): boolean;
+  sender(to: object, key: string, options: ActorMessageOptions): object;
   emit(event: unknown): void;
   destroy(): void;
 }
@@ -37,7 +46,7 @@ let constructing: ActorContext | null = null;
  *
  * Methods run one at a time, and each call is a transaction: a throw rolls back `state`, rows, timers, events and
  * messages. Other fields are not stored and not rolled back. An optional method `onActivate()` runs as a transaction
- * before the first call of every activation.
+ * before the first call of every activation. A method that waits for anything but quorate must be `async`.
  *
  * A field that you add to `state` gets its initial value in existing actors. For other changes, declare the static
  * fields `stateVersion` and `migrations` (see `ActorClass`).
@@ -112,6 +121,38 @@ export abstract class Actor {
     return new RowCollection(this.#context, name);
   }
 
+  /**
+   * Returns a stub whose methods are durable messages to an actor. They commit with the running call, or not at all.
+   *
+   * ```ts
+   * class Account extends Actor {
+   *   state = { balance: 0 };
+   *
+   *   transfer(to: string, amount: number) {
+   *     this.state.balance -= amount;
+   *     this.send(accounts, to).deposit(amount);
+   *   }
+   *
+   *   deposit(amount: number) {
+   *     this.state.balance += amount;
+   *   }
+   * }
+   *
+   * const accounts = actors('account', Account);
+   * ```
+   *
+   * The stub's methods throw `overloaded` and `invalid_value`.
+   */
+  protected send<Args extends [actors: Receivers, key: string]>(...args: Args): MessagesTo<Args[0]>;
+  /** Like the form without options. */
+  // oxlint-disable-next-line typescript/unified-signatures -- With two generic overloads, a subclass can have any method `send`.
+  protected send<Args extends [actors: Receivers, key: string, options: ActorMessageOptions]>(
+    ...args: Args
+  ): MessagesTo<Args[0]>;
+  protected send(to: Receivers, key: string, options: ActorMessageOptions = {}): unknown {
+    return this.#context.sender(to, key, options);
+  }
+
   /** Appends an event to the actor's log when the running call commits. See `Actors.events`. @throws `invalid_value` */
   protected emit(event: unknown): void {
     this.#context.emit(event);
@@ -155,6 +196,21 @@ export type ActorSender<A> = {
     ? (...args: Args) => Promise<void>
     : never;
 };
+
+/** What `actors` returns. @inline */
+interface Receivers {
+  send(key: string): object;
+}
+
+/** The public methods of an actor, as messages that commit with the running call. @inline */
+type MessagesTo<To> = To extends { send(key: string): infer Sender }
+  ? {
+      readonly [Name in keyof Sender]: Sender[Name] extends (...args: infer Args) => unknown
+        ? (...args: Args) => void
+        : never;
+    }
+  : // oxlint-disable-next-line typescript/no-explicit-any -- A method `send` of a subclass may return anything.
+    any;
 
 /**
  * Names that are not callable methods. `then` is among them, because an async function could not return such a stub.

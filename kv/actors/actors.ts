@@ -11,7 +11,7 @@
 import type { Pid } from '../../runtime/index.ts';
 import { currentSelf, currentEnv, refuseNextTurn, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { unwrapChecked, encodeValue } from '../key.ts';
-import { closedGate } from '../calls/output-gate.ts';
+import { closedGate, ownPromise } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
 import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
@@ -26,7 +26,7 @@ import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions 
 import { superviseHost, type LocalType } from './host.ts';
 import { listing, type Listing } from './listing.ts';
 import { listParked, type ParkedMessage } from './mail/parked.ts';
-import { createSender } from './send.ts';
+import { createSender, registerReceivers, type Receivers } from './send.ts';
 import { labelOf, OPEN, PID, PROBE, REPAIR } from './messages.ts';
 import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
 import type { ActorCallOptions, ActorSendOptions, ActorsOptions, Definition } from './options.ts';
@@ -34,8 +34,9 @@ import { ClassProfile } from './profile.ts';
 import { actorIn, actorKey, assertActorKey } from './record.ts';
 import type { Repair } from './repair.ts';
 import { listKeys, scanStates, stateIn, type ActorKeysOptions } from './stored-actors.ts';
+import { createStub } from './stub.ts';
 import { traceRequest } from './tracing.ts';
-import { currentTransaction, type Probe } from './transaction.ts';
+import { transactionInContext, type Probe } from './transaction.ts';
 import { watchActor } from './watch-view.ts';
 
 /** The actors of one type. A key is a string of up to 1,024 characters. */
@@ -59,9 +60,11 @@ export interface Actors<A extends Actor> {
    * Returns a stub whose methods are messages. A message runs later, changes the actor exactly once, and follows the
    * earlier messages of its sender. If the method throws, it is retried and in the end parked.
    *
-   * In a method of an actor, the message commits with the call, and errors are thrown. Elsewhere the promise resolves
-   * when the message is durable, also if no instance hosts the type. It rejects with `overloaded`, `invalid_value`,
-   * `no_quorum`, or `unknown` if the message may have been stored.
+   * The promise resolves when the message is durable, also if no instance hosts the type. It rejects with
+   * `overloaded`, `invalid_value`, `no_quorum`, or `unknown` if the message may have been stored.
+   *
+   * A method that changes an actor uses `this.send` instead. Before the method's first `await`, this function does the
+   * same. Afterward it is refused, unless the message is `detached` or has a `transaction`.
    *
    * @throws `invalid_value`
    */
@@ -137,30 +140,28 @@ export function actors<A extends Actor>(
   const at = runningScheduler();
   if (currentSelf() === undefined) definitions.set(type, definition);
   if (at !== null) register(at, definition);
-  return {
+  const receivers: Receivers = { definition, prepare: (on) => registrationOf(on, definition) };
+  const handle: Actors<A> = {
     type,
-    get: (key, callOptions = {}) => createStub(definition, key, callOptions) as ActorStub<A>,
-    send: (key, sendOptions = {}) =>
-      createSender(definition, key, sendOptions, (on) => registrationOf(on, definition)) as ActorSender<A>,
+    get: (key, callOptions = {}) => createCaller(definition, key, callOptions) as ActorStub<A>,
+    send: (key, sendOptions = {}) => createSender(receivers, key, sendOptions) as ActorSender<A>,
     parked: (key) =>
       listing(() => {
         if (key !== undefined) assertActorKey(`${type}.parked`, key);
         return (on) => listParked(on, type, key);
       }),
-    retry: (message) => unpark(definition, 'retry', message),
-    discard: (message) => unpark(definition, 'discard', message),
+    retry: (message) => ownPromise(unpark(definition, 'retry', message)),
+    discard: (message) => ownPromise(unpark(definition, 'discard', message)),
     events: (key, eventsOptions = {}) => streamEvents({ type, key }, eventsOptions) as never,
     peek: (key) => admit(async () => (await peek(definition, 'peek', key)).state as ActorState<A> | undefined),
     snapshot: (key) => admit(() => peek(definition, 'snapshot', key)) as never,
     scan: (scanOptions = {}) => scanStates(new ClassProfile(definition), scanOptions) as never,
     watch: (key, watchOptions = {}) => watch(definition, key, watchOptions) as AsyncGenerator<ActorState<A>, void>,
     keys: (keysOptions = {}) => listKeys(type, keysOptions),
-    pid: async (key, callOptions = {}) => {
-      assertActorKey(`${type}.pid`, key);
-      assertCallOptions(`${type}.pid`, callOptions);
-      return (await call(definition, key, PID, [], callOptions)) as Pid;
-    },
+    pid: (key, callOptions = {}) => ownPromise(pidOf(definition, key, callOptions)),
   };
+  registerReceivers(handle, receivers);
+  return handle;
 }
 
 /** Hosts the types that were defined before the node started. */
@@ -208,14 +209,20 @@ async function unpark(
   return (await call(definition, key, REPAIR, [repair], {})) as boolean;
 }
 
-function createStub(definition: Definition, key: string, options: ActorCallOptions): object {
+async function pidOf(definition: Definition, key: string, options: ActorCallOptions): Promise<Pid> {
+  assertActorKey(`${definition.type}.pid`, key);
+  assertCallOptions(`${definition.type}.pid`, options);
+  return (await call(definition, key, PID, [], options)) as Pid;
+}
+
+function createCaller(definition: Definition, key: string, options: ActorCallOptions): object {
   assertActorKey(`${definition.type}.get`, key);
   assertCallOptions(`${definition.type}.get`, options);
-  const stub: Record<string, unknown> = {};
-  for (const method of definition.methods)
-    stub[method] = (...args: unknown[]): Promise<unknown> =>
-      traceRequest('call', definition.type, method, (trace) => call(definition, key, method, args, options, trace));
-  return stub;
+  return createStub(definition, key, (method, args) =>
+    ownPromise(
+      traceRequest('call', definition.type, method, (trace) => call(definition, key, method, args, options, trace)),
+    ),
+  );
 }
 
 function call(
@@ -232,7 +239,7 @@ function call(
     const isPast = firstSentAt === undefined || firstSentAt <= at.env.systemTime() + CALL_MS_MAX;
     assertArgument(definition.type, 'firstSentAt', isPast, 'a past time in milliseconds since 1970');
     const encoded = encodeValue(args, 'args');
-    const transaction = currentTransaction();
+    const transaction = transactionInContext();
     const path = transaction?.extend(at.env.systemTime());
     const request = {
       key,

@@ -33,11 +33,35 @@ export const ACTOR_ERRORS = {
   ],
   actor_hook_nan: [
     'invalid_value',
-    '<actor>: onActivate has computed NaN for <field> from a field that was added to the class. Give the added field a value first.',
+    '<actor>: onActivate has computed NaN for <field> while a field that was added to the class had no value. Set the added field in a migration.',
   ],
-  actor_private_alias: [
+  actor_hook_failed: [
     'invalid_value',
-    '<actor>: <field> refers to a part of the initial state, so its changes would be lost. Make it a getter.',
+    '<actor>: onActivate failed while the added field <field> had no value yet: <detail>. If the missing value is the cause, set the field in a migration.',
+  ],
+  actor_stale_alias: [
+    'invalid_value',
+    '<call> changed an object that is no longer <field>, so the change would be lost. The call was rolled back. Reach the object through this.state.',
+  ],
+  actor_not_async: [
+    'invalid_value',
+    '<call> returned a promise but is not async, so the call was rolled back. Add async to the method or to the decorator that wraps it, and compile to ES2017 or later.',
+  ],
+  actor_method_is_field: [
+    'no_method',
+    '<call> is a field, and only methods can be called. Write <method>() { ... } instead of <method> = () => { ... }.',
+  ],
+  actor_send_unowned: [
+    'invalid_value',
+    '<operation> was not sent, because it is in the async context of <call> and may or may not belong to that call. Write this.send(actors, key) to commit it with the call, or pass { detached: true } to store it on its own.',
+  ],
+  actor_call_ambiguous: [
+    'invalid_value',
+    'This use of <operation> may belong to <call> or to <other>, which are both running. Read this.callId before the first await, and use this outside the callbacks of a shared queue.',
+  ],
+  actor_change_misplaced: [
+    'invalid_value',
+    '<call> was rolled back, because a change of the state went to a read-only method that ran beside it. Change the state outside the callbacks of a shared queue.',
   ],
   actor_version_not_static: ['invalid_value', '<actor>: write static before stateVersion and migrations.'],
   actor_key_reused: [
@@ -68,7 +92,7 @@ export const ACTOR_ERRORS = {
   ],
   actor_read_only: [
     'invalid_value',
-    '<call> is read-only, so it cannot use <operation>. Send the actor a message, or remove the method from readOnly.',
+    '<call> is read-only, so it cannot use <operation>. Await actors.send(key) to change an actor, or remove the method from readOnly.',
   ],
   actor_method_stuck: ['timeout', '<call> did not finish within <limit> ms.'],
   actor_page_missing: [

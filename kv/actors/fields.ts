@@ -2,7 +2,7 @@
  * Compares the fields of a stored state with those of the class's initial state. A field that is missing has been
  * deleted by the actor or added by a later version of the class, and only the record can tell which.
  */
-import { isPlain, setField } from '../../runtime/internal.ts';
+import { isPlain } from '../../runtime/internal.ts';
 
 /** The names that lead to a field through nested plain objects. */
 export type FieldPath = readonly string[];
@@ -49,13 +49,9 @@ export function fieldAt(state: unknown, path: FieldPath): unknown {
   return ownerOf(state, path)?.[path.at(-1) as string];
 }
 
-function parentOf(state: unknown, path: FieldPath): Fields {
+/** The object to which a field that `missingFields` has returned belongs. */
+export function parentOf(state: unknown, path: FieldPath): Fields {
   return (path.length === 1 ? state : fieldAt(state, path.slice(0, -1))) as Fields;
-}
-
-/** Copies a field that `missingFields` has returned. */
-export function copyField(from: unknown, to: unknown, path: FieldPath): void {
-  setField(parentOf(to, path), path.at(-1) as string, fieldAt(from, path));
 }
 
 /** The top-level fields of `before` that are gone in `after`, or that hold another type of value. */

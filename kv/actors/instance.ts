@@ -1,28 +1,34 @@
 /** The object of the application's class in one activation. It runs each method as a transaction on the record. */
 import { createHash } from 'node:crypto';
-import { innerOf, isThenable, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
-import { outputGates } from '../calls/output-gate.ts';
+import { types } from 'node:util';
+import { abortWith, innerOf, isThenable, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
+import { runBehind } from '../calls/output-gate.ts';
 import { StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import type { SortKey } from '../order.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
 import { log } from '../coordination/log-messages.ts';
 import { countRun, type RunCount } from '../coordination/run-counts.ts';
-import { construct, type Actor, type ActorContext } from './actor.ts';
+import { construct, type Actor, type ActorContext, type ActorMessageOptions } from './actor.ts';
+import { Aliases } from './aliases.ts';
 import { encodeState } from './encode-state.ts';
 import { actorError } from './error-messages.ts';
 import { appendEvents } from './event-log.ts';
-import { findField } from './fields.ts';
+import type { FieldPath } from './fields.ts';
+import { HookTrial } from './hook-trial.ts';
 import { assertItemSize } from './item-size.ts';
-import { LiveState, redirectAliases, type StateKeeper } from './live-state.ts';
+import { LiveState, type StateKeeper } from './live-state.ts';
 import { failed, hasReturned, labelOf, OPEN, returned, threw, type Outcome, type PathStep } from './messages.ts';
 import { OpenedState } from './opened-state.ts';
+import { DELAY } from './options.ts';
 import type { ClassProfile } from './profile.ts';
 import type { ActorRecord, ActorTimer } from './record.ts';
 import type { RowAccess } from './rows/collection.ts';
+import { RunningMethods } from './running-methods.ts';
+import { createMethodSender } from './send.ts';
 import { Snapshot, tryEncode } from './snapshot.ts';
 import { traceMethod } from './tracing.ts';
-import { currentTransaction, Transaction, type TransactionOwner, type Writes } from './transaction.ts';
+import { Transaction, type TransactionOwner, type Writes } from './transaction.ts';
 
 export interface Invocation {
   readonly callId: string;
@@ -43,8 +49,8 @@ interface ActiveObject {
   readonly object: Actor & Record<string, (...args: unknown[]) => unknown>;
   readonly opened: OpenedState;
   readonly state: LiveState;
-  /** Whether `onActivate` gets a state without some added fields. */
-  readonly hasGaps: boolean;
+  /** Runs `onActivate`. */
+  readonly open: () => unknown;
 }
 
 const ON_ACTIVATE = 'onActivate';
@@ -53,34 +59,46 @@ const NO_ARGUMENTS = unwrapChecked('actors', encodeValue([]));
 export class ActorInstance implements ActorContext, StateKeeper {
   readonly key: string;
   readonly profile: ClassProfile;
-  transaction: Transaction | null = null;
+  readonly #running: RunningMethods;
   readonly #self: LocalProcess;
   readonly #owner: TransactionOwner;
   readonly #record: ActorRecord;
   /** Null before the first call, and after `destroy`. */
   #active: ActiveObject | null = null;
+  /** Aborts with the activation, or when an object is discarded because its `onActivate` has failed. */
+  #ending: { readonly controller: AbortController; readonly unlisten: () => void } | null = null;
 
   constructor(self: LocalProcess, owner: TransactionOwner, profile: ClassProfile, key: string, record: ActorRecord) {
     this.key = key;
     this.profile = profile;
+    this.#running = new RunningMethods(owner);
     this.#self = self;
     this.#owner = owner;
     this.#record = record;
   }
 
+  /** The running method, unless it is read-only. */
+  get transaction(): Transaction | null {
+    return this.#running.writer;
+  }
+
   get signal(): AbortSignal {
-    return this.snapshot?.signal ?? this.#self.signal;
+    if (this.#ending === null) {
+      const controller = new AbortController();
+      this.#ending = { controller, unlisten: abortWith(this.#self.signal, controller) };
+    }
+    return this.#running.readerSignal ?? this.#ending.controller.signal;
   }
 
   /** Returns a digest of the call id, which fits into an HTTP header and does not reveal the key to other services. */
   get callId(): string {
-    return createHash('sha256')
-      .update((this.#reader ?? this.#current('callId')).callId)
-      .digest('base64url');
+    const method = this.#running.find('callId');
+    const callId = this.#running.callIdOf(method?.snapshot ? method : this.#current('callId'));
+    return createHash('sha256').update(callId).digest('base64url');
   }
 
   get snapshot(): Snapshot | null {
-    return this.#reader?.snapshot ?? null;
+    return this.profile.definition.readOnly.size === 0 ? null : (this.#running.find('state')?.snapshot ?? null);
   }
 
   get state(): unknown {
@@ -102,15 +120,28 @@ export class ActorInstance implements ActorContext, StateKeeper {
 
   /** Creates the object and runs `onActivate`. Resolves to null, or to the outcome of a failure. Never rejects. */
   async activate({ callId, path }: Invocation): Promise<Outcome | null> {
-    try {
-      this.#active = this.#createObject();
-    } catch (error) {
-      return outcomeOfError(error);
+    for (const trial = new HookTrial(this.#label()); ; trial.mustRepeat = false) {
+      let outcome: Outcome;
+      try {
+        this.#active = this.#createObject(trial);
+        outcome = await this.invoke({ callId, path, method: ON_ACTIVATE, args: NO_ARGUMENTS }, (ended) => ended);
+      } catch (error) {
+        outcome = outcomeOfError(error);
+      }
+      if (hasReturned(outcome)) return null;
+      this.#ending?.unlisten();
+      this.#ending?.controller.abort();
+      this.#active = this.#ending = null;
+      if (!trial.mustRepeat || !this.#self.alive) return outcome;
     }
-    const outcome = await this.invoke({ callId, path, method: ON_ACTIVATE, args: NO_ARGUMENTS }, (ended) => ended);
-    if (hasReturned(outcome)) return null;
-    this.#active = null;
-    return outcome;
+  }
+
+  /**
+   * Whether the invocation may wait for something outside quorate, and must therefore start on a state that is durable.
+   * The actor must be active.
+   */
+  mayWait({ method, timer }: Invocation): boolean {
+    return timer !== undefined || method === ON_ACTIVATE || isAsync(this.#active?.object[method]);
   }
 
   /** The actor must be active. Never throws. The result is a promise only if the method is asynchronous. */
@@ -120,29 +151,27 @@ export class ActorInstance implements ActorContext, StateKeeper {
     const timers = timer === undefined ? this.#record.timers : this.#record.timers.filter((one) => one !== timer);
     const transaction = new Transaction(this.#owner, invocation, this.#label(method), timers);
     transaction.isStored = timer !== undefined || invocation.isMessage === true;
-    let hasWaited = false;
+    const findLostChange = active.state.aliases.watchDetached(active.state.value);
     const end = (outcome: Outcome): T => {
-      this.transaction = null;
+      this.#running.writer = null;
       transaction.isRunning = false;
-      this.profile.onMethodEnded(method, hasWaited);
       if (!hasReturned(outcome)) active.state.rollBack();
       if (method !== ON_ACTIVATE) this.storeRandomValues();
       if (method !== ON_ACTIVATE && method !== OPEN)
         this.#count(timer !== undefined ? 'timer' : invocation.isMessage === true ? 'message' : 'call', outcome);
       return finish(outcome);
     };
-    const onReturn = (value: unknown): T => end(this.#commit(active, transaction, resultOf(invocation, value)));
+    const onReturn = (value: unknown): T =>
+      end(this.#commit(active, transaction, resultOf(invocation, value), findLostChange));
     const onThrow = (error: unknown): T => end(threw(error));
     let result: unknown;
-    this.transaction = transaction;
+    this.#running.writer = transaction;
     try {
-      const run = (): unknown => this.#callMethod(active, invocation);
-      result = method === OPEN ? active.state.value : outputGates.run(transaction, run);
+      result = method === OPEN ? active.state.value : this.#callMethod(active, invocation, transaction);
     } catch (error) {
       return onThrow(error);
     }
     if (!isThenable(result)) return onReturn(result);
-    this.#at.env.endOfTurn(() => (hasWaited = true));
     const unlessAbandoned = (next: (value: unknown) => T) => (value: unknown) =>
       transaction.isRunning ? next(value) : new Promise<T>(() => undefined);
     return Promise.resolve(result).then(unlessAbandoned(onReturn), unlessAbandoned(onThrow));
@@ -165,14 +194,13 @@ export class ActorInstance implements ActorContext, StateKeeper {
         throw actorError('actor_read_only', 'not-applied', { call: label, operation: 'a change of state' });
       return returned(label, resultOf(invocation, value));
     };
-    const run = async (): Promise<unknown> => await this.#callMethod(active, invocation);
+    const run = async (): Promise<unknown> => await this.#callMethod(active, invocation, transaction);
     return () =>
-      outputGates
-        .run(transaction, run)
+      run()
         .then(onReturn, threw)
         .catch(outcomeOfError)
         .then((outcome) => (this.#count(isMessage === true ? 'task' : 'call', outcome), outcome))
-        .finally(() => (transaction.isRunning = false));
+        .finally(() => this.#running.onReaderEnded(transaction));
   }
 
   /** Keeps the running method from committing, and returns whether there is one. The activation must end soon. */
@@ -188,8 +216,8 @@ export class ActorInstance implements ActorContext, StateKeeper {
   }
 
   /** Commits an initial or migrated state that another activation would not arrive at, before anything shows it. */
-  storeRandomValues(): void {
-    if (this.#active?.opened.mustBeStored() === true) this.#store(this.#active);
+  storeRandomValues(isThorough = false): void {
+    if (this.#active?.opened.mustBeStored(isThorough) === true) this.#store(this.#active);
   }
 
   /** Must be called before a transaction, unless no other code has run since the previous one. */
@@ -199,7 +227,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
 
   accessTo(state: LiveState): 'call' | 'during-call' | 'between-calls' {
     if (this.transaction === null || state !== this.#active?.state) return 'between-calls';
-    return this.#isLate() ? 'during-call' : 'call';
+    return this.#running.isLate ? 'during-call' : 'call';
   }
 
   defer(check: () => void): void {
@@ -214,9 +242,9 @@ export class ActorInstance implements ActorContext, StateKeeper {
     const transaction = this.#current('after');
     const form = "after('name', delayMs, 'method', ...args)";
     assertArgument('after', 'name', typeof name === 'string', `a string, as in ${form}`);
-    assertArgument('after', 'delayMs', Number.isFinite(delayMs), `a finite number of milliseconds, as in ${form}`);
+    assertArgument('after', 'delayMs', DELAY[0](delayMs), `${DELAY[1]}, as in ${form}`);
     const isMethod = this.profile.definition.methods.has(method);
-    assertArgument('after', 'method', isMethod, `the name of a method of the actor, as in ${form}`);
+    assertArgument('after', 'method', isMethod, `the name of a method of the actor, not of a field, as in ${form}`);
     // The time is part of the call id, so it must differ from that of a timer which is setting itself again.
     const dueMs = Math.ceil(this.#at.env.systemTime() + Math.max(1, delayMs));
     const encoded = unwrapChecked('after', encodeValue(args, 'args'));
@@ -235,8 +263,8 @@ export class ActorInstance implements ActorContext, StateKeeper {
   }
 
   readRows(operation: string): ReturnType<RowAccess['readRows']> {
-    const { snapshot } = this;
-    if (snapshot !== null) return { rows: snapshot.rows, overlay: null };
+    const snapshot = this.#running.find(operation)?.snapshot;
+    if (snapshot) return { rows: snapshot.rows, overlay: null };
     return { overlay: this.#current(operation).writes?.rows ?? null, rows: this.#record.rows };
   }
 
@@ -252,6 +280,10 @@ export class ActorInstance implements ActorContext, StateKeeper {
     transaction.write(encoded.length).events.push(encoded);
   }
 
+  sender(to: object, key: string, options: ActorMessageOptions): object {
+    return createMethodSender(to, key, options, () => this.#current('send'));
+  }
+
   destroy(): void {
     const transaction = this.#current('destroy');
     // The next activation would destroy the actor again before its first call.
@@ -263,16 +295,20 @@ export class ActorInstance implements ActorContext, StateKeeper {
     return innerOf(this.#self).scheduler;
   }
 
-  /** The read-only method that the running code belongs to. */
-  get #reader(): Transaction | null {
-    const caller = this.profile.definition.readOnly.size === 0 ? undefined : currentTransaction();
-    return caller?.owner === this.#owner && caller.isRunning && caller.snapshot !== null ? caller : null;
-  }
-
-  #callMethod({ object }: ActiveObject, { method, args, trace }: Invocation): unknown {
-    return traceMethod(this.profile.definition.type, method, trace, () =>
-      object[method]?.(...(decodeValue(args) as unknown[])),
-    );
+  #callMethod({ object, open }: ActiveObject, invocation: Invocation, transaction: Transaction): unknown {
+    const { method, args, trace, isMessage = false } = invocation;
+    const run = (): unknown => {
+      const result = method === ON_ACTIVATE ? open() : object[method]?.(...(decodeValue(args) as unknown[]));
+      if (!isThenable(result) || transaction.ownPromises?.includes(result) === true) return result;
+      if (transaction.snapshot !== null) this.#running.onReaderWaits(transaction);
+      else if (!this.mayWait(invocation)) {
+        // The `then` of a query builder would run the query.
+        if (types.isPromise(result)) result.catch(() => undefined);
+        throw actorError('actor_not_async', 'not-applied', { call: transaction.label });
+      }
+      return result;
+    };
+    return runBehind(transaction, () => traceMethod(this.profile.definition.type, method, isMessage, trace, run));
   }
 
   #count(kind: RunCount['kind'], outcome: Outcome): void {
@@ -283,33 +319,41 @@ export class ActorInstance implements ActorContext, StateKeeper {
     return labelOf(this.profile.definition.type, this.key, method);
   }
 
-  /** Whether the running code is a callback that an earlier call of this activation has left behind. */
-  #isLate(): boolean {
-    const caller = currentTransaction();
-    return caller?.owner === this.#owner && !caller.isRunning;
-  }
-
+  /** The transaction that a change through `this` belongs to. */
   #current(operation: string): Transaction {
-    const call = this.#reader?.label;
-    if (call !== undefined) throw actorError('actor_read_only', 'not-applied', { call, operation });
-    if (this.transaction !== null && !this.#isLate()) return this.transaction;
+    const method = this.#running.find(operation);
+    if (method?.snapshot) throw actorError('actor_read_only', 'not-applied', { call: method.label, operation });
+    if (method?.isRunning === true && !this.#running.isLate) return method;
     throw actorError('actor_outside_call', 'not-applied', { actor: this.#label(), operation });
   }
 
-  #createObject(): ActiveObject {
-    const object = construct(this.profile.definition.Class, this) as ActiveObject['object'];
+  #createObject(trial: HookTrial): ActiveObject {
+    const { profile, key } = this;
+    const object = construct(profile.definition.Class, this) as ActiveObject['object'];
     if (Object.hasOwn(object, 'stateVersion') && Object.hasOwn(object, 'migrations'))
       throw actorError('actor_version_not_static', 'not-applied', { actor: this.#label() });
-    const opened = new OpenedState(this.profile, this.key, object['state']);
-    redirectAliases(object as object, this.profile.aliases, this.#label());
-    const state = new LiveState(this, object);
-    state.value = opened.read(this.#record);
-    const hasGaps = opened.prepare(state.value);
+    const opened = new OpenedState(profile, key, object['state']);
+    const state = new LiveState(this, object, new Aliases(object['state'], profile.constructIdle(key)['state']));
+    state.value = state.aliases.adopt(opened.read(this.#record));
+    const added = opened.addedFields(state.value);
+    const missing = ON_ACTIVATE in object ? added.filter((path) => !trial.supplies(path)) : [];
+    complete(
+      opened,
+      state,
+      added.filter((path) => !missing.includes(path)),
+    );
     state.encoded = encodeState(this.#label(), state.value);
-    return { object, opened, state, hasGaps };
+    const hook = (): unknown => object[ON_ACTIVATE]?.();
+    const open = added.length === 0 ? hook : (): Promise<void> => trial.run(state, opened.initial, missing, hook);
+    return { object, opened, state, open };
   }
 
-  #commit(active: ActiveObject, transaction: Transaction, result: unknown): Outcome {
+  #commit(
+    active: ActiveObject,
+    transaction: Transaction,
+    result: unknown,
+    findLostChange: ReturnType<Aliases['watchDetached']>,
+  ): Outcome {
     const record = this.#record;
     const { label, method, isDestroying, writes } = transaction;
     const timers = method === ON_ACTIVATE ? this.#withDueTimers(transaction.timers) : transaction.timers;
@@ -317,6 +361,13 @@ export class ActorInstance implements ActorContext, StateKeeper {
     try {
       outcome = returned(label, method === ON_ACTIVATE ? null : result);
       if (isDestroying) return (this.#apply(writes), this.#erase(), outcome);
+      this.#running.assertNothingLost(transaction);
+      const lost = findLostChange?.(active.state.value);
+      if (lost !== undefined)
+        throw actorError('actor_stale_alias', 'not-applied', {
+          call: label,
+          field: ['state', ...lost].map(String).join('.'),
+        });
       const encoded = encodeState(label, active.state.value, timers);
       const isChanged =
         method === ON_ACTIVATE ? this.#finishOpening(active, encoded) : encoded !== active.state.encoded;
@@ -344,17 +395,11 @@ export class ActorInstance implements ActorContext, StateKeeper {
    * Adds the fields that `onActivate` has left out, and returns whether its changes must be stored. A migration is
    * stored only with the next change, so that an instance which merely reads leaves the state to the other versions.
    */
-  #finishOpening({ opened, state, hasGaps }: ActiveObject, encoded: string): boolean {
+  #finishOpening({ opened, state }: ActiveObject, encoded: string): boolean {
     const before = encoded === state.encoded ? null : decodeValue(state.encoded);
-    const broken =
-      hasGaps && before !== null && findField(before, Number.isNaN) === null
-        ? findField(state.value, Number.isNaN)
-        : null;
-    if (broken !== null)
-      throw actorError('actor_hook_nan', 'not-applied', { actor: this.#label(), field: broken.join('.') });
     const isMigration = this.#record.state !== null && opened.notesMigration(before, state.value);
     const isChanged = encoded !== state.encoded && !isMigration;
-    state.encoded = opened.complete(state.value) ? encodeState(this.#label(), state.value) : encoded;
+    state.encoded = complete(opened, state) ? encodeState(this.#label(), state.value) : encoded;
     return isChanged;
   }
 
@@ -389,6 +434,15 @@ export class ActorInstance implements ActorContext, StateKeeper {
 function resultOf({ isMessage, timer }: Invocation, value: unknown): unknown {
   const isOptional = isMessage === true || timer !== undefined;
   return isOptional && value !== undefined && tryEncode(value) === null ? undefined : value;
+}
+
+function complete(opened: OpenedState, state: LiveState, fields?: readonly FieldPath[]): boolean {
+  return opened.complete(state.value, fields, (value, path) => state.aliases.adopt(value, path));
+}
+
+/** The tag, unlike `util.types.isAsyncFunction`, also recognizes a function that is bound or behind a proxy. */
+function isAsync(method: unknown): boolean {
+  return (method as { [Symbol.toStringTag]?: string } | undefined)?.[Symbol.toStringTag] === 'AsyncFunction';
 }
 
 function outcomeOfError(error: unknown): Outcome {

@@ -1,5 +1,6 @@
 /** A result that can be awaited as an array, or iterated with one page in memory. */
 import type { Scheduler } from '../../runtime/internal.ts';
+import { ownPromise } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
 
 /** Await it for an array of all items, or iterate over it to hold only one page at a time. */
@@ -20,12 +21,12 @@ export function listing<T>(check: () => (at: Scheduler) => AsyncIterable<T>): Li
     return items;
   };
   let all: Promise<T[]> | undefined;
-  return {
+  return ownPromise<Listing<T>>({
     [Symbol.toStringTag]: 'Listing',
     [Symbol.asyncIterator]: iterate,
     // oxlint-disable-next-line unicorn/no-thenable -- It stands for the promise of all items.
     then: (onItems, onError) => (all ??= collect()).then(onItems, onError),
     catch: (onError) => (all ??= collect()).catch(onError),
     finally: (onEnd) => (all ??= collect()).finally(onEnd),
-  };
+  });
 }

@@ -5,9 +5,7 @@
  * the callback may be one that this call awaits: a pooled connection keeps the context of the call that opened it.
  */
 import { decodeValue } from '../key.ts';
-import { actorError } from './error-messages.ts';
-import type { Fields } from './fields.ts';
-import type { ClassProfile } from './profile.ts';
+import type { Aliases } from './aliases.ts';
 import { tryEncode, type Snapshot } from './snapshot.ts';
 
 export interface StateKeeper {
@@ -24,12 +22,15 @@ export class LiveState {
   value: unknown;
   /** The state after the last transaction. */
   encoded = '';
+  readonly aliases: Aliases;
   readonly #keeper: StateKeeper;
   #isCheckDue = false;
 
   /** Replaces the object's field `state` with an accessor. */
-  constructor(keeper: StateKeeper, object: object) {
+  constructor(keeper: StateKeeper, object: object, aliases: Aliases) {
+    this.aliases = aliases;
     this.#keeper = keeper;
+    aliases.redirectFields(object);
     Object.defineProperty(object, 'state', {
       enumerable: true,
       get: () => this.#holder().value,
@@ -41,7 +42,7 @@ export class LiveState {
 
   /** Returns to the state after the last transaction. */
   rollBack(): void {
-    this.value = decodeValue(this.encoded);
+    this.value = this.aliases.adopt(decodeValue(this.encoded));
     // A decoded value does not always encode to the same bytes, and a difference would look like a change.
     this.encoded = tryEncode(this.value) ?? this.encoded;
   }
@@ -68,21 +69,5 @@ export class LiveState {
       if (before !== undefined && tryEncode(this.value) !== before) keeper.onLateChange(true);
       else if (keeper.accessTo(this) === 'between-calls') this.undoLateChanges();
     });
-  }
-}
-
-/**
- * Makes a field such as `items = this.state.items` follow the state. The object that it was given is not used, because
- * the state is replaced by the stored one or by a private copy.
- */
-export function redirectAliases(object: { state?: unknown }, aliases: ClassProfile['aliases'], actor: string): void {
-  for (const [name, path] of aliases) {
-    const get = (): unknown => path.reduce((outer, step) => (outer as Fields | undefined)?.[step], object.state);
-    const value = get();
-    if (typeof value !== 'object' || value === null) continue;
-    if (name.startsWith('#')) throw actorError('actor_private_alias', 'not-applied', { actor, field: name });
-    const set = (other: unknown): void => void Object.defineProperty(object, name, { value: other, writable: true });
-    if (Object.getOwnPropertyDescriptor(object, name)?.value === value)
-      Object.defineProperty(object, name, { get, set });
   }
 }

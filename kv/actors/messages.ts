@@ -1,6 +1,6 @@
 /** The messages between the caller and the host of an actor. */
 import { isPid, type Pid } from '../../runtime/index.ts';
-import { fitError, messageOf } from '../../runtime/internal.ts';
+import { fitError, messageOf, stackLines } from '../../runtime/internal.ts';
 import type { StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { fromSentError, toSentError, type SentError } from '../coordination/lock-server/messages.ts';
@@ -119,6 +119,12 @@ export function hasReturned(outcome: Outcome): boolean {
 /** The code of a failure outside the method, or null. */
 export function failureCodeOf(outcome: Outcome): string | null {
   return outcome[0] === FAILED ? (valueOf(outcome) as StoreError).code : null;
+}
+
+/** The message and the stack frames of the error that the call ended with, for the log. */
+export function failureOf(outcome: Outcome): { readonly detail: string; readonly stack: readonly string[] } {
+  const error = valueOf(outcome);
+  return { detail: messageOf(error), stack: outcome[0] === THREW && error instanceof Error ? stackLines(error) : [] };
 }
 
 /** The result of the call, or the error that it ended with. */

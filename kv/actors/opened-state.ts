@@ -2,30 +2,26 @@
  * A stored state as one version of the class sees it: migrated, and with the fields that the class has added. Opening
  * changes nothing in the store.
  */
-import { inspect } from 'node:util';
-import { isThenable } from '../../runtime/internal.ts';
+import { currentEnv, isThenable, setField } from '../../runtime/internal.ts';
 import type { StoreError } from '../errors.ts';
 import { decodeValue } from '../key.ts';
 import { encodeState } from './encode-state.ts';
 import { actorError } from './error-messages.ts';
 import {
   addedFields,
-  copyField,
   deletedFields,
   fieldAt,
   findField,
   hasFields,
   ownerOf,
+  parentOf,
   replacedFields,
   type FieldPath,
 } from './fields.ts';
 import { labelOf } from './messages.ts';
 import type { ClassProfile, InitialState } from './profile.ts';
 import { stateVersionOf, type StateLayout, type StoredActor } from './record.ts';
-import { isRepeatable } from './repeatable.ts';
-
-/** A year or a timestamp. */
-const TIME = /\b2\d{3}\b|\d{10}/;
+import { hasTime, type Computed } from './repeatable.ts';
 
 export type StoredState = Pick<StoredActor, 'state' | 'layout'>;
 
@@ -34,14 +30,20 @@ export class OpenedState {
   readonly #key: string;
   readonly #initial: InitialState;
   #layout: StateLayout | undefined;
-  /** The checks of the values that are in no record. They run only if the first call stores nothing anyway. */
-  #checks: (() => boolean)[] = [];
+  /** The values that are in no record. They are checked only if the first call stores nothing anyway. */
+  readonly #unstored: Computed[] = [];
+  #isChecked = false;
 
   /** @throws `invalid_value` if the initial state cannot be stored */
   constructor(profile: ClassProfile, key: string, initial: unknown) {
     this.#profile = profile;
     this.#key = key;
     this.#initial = profile.initialState(encodeState(this.#label, initial));
+  }
+
+  /** It is shared, and must never reach the application. */
+  get initial(): unknown {
+    return this.#initial.value;
   }
 
   /**
@@ -55,49 +57,52 @@ export class OpenedState {
     const version = stateVersionOf(stored);
     if (version > stateVersion) throw stateTooNew(this.#label, version, stateVersion);
     if (state === null) {
-      this.#checks = [() => this.#profile.isRepeatable(this.#key, this.#initial)];
+      this.#unstored.push({
+        origin: 'initial state',
+        encoded: this.#initial.encoded,
+        again: () => this.#constructState(),
+      });
       return decodeValue(this.#initial.encoded);
     }
     this.#layout = layout && version < stateVersion ? { ...layout, replaced: [] } : layout;
     if (version === stateVersion) return decodeValue(state);
     const migrated = encodeState(this.#label, this.#migrate(state, version));
-    this.#checks = [() => isRepeatable(migrated, () => this.#migrate(state, version))];
+    this.#unstored.push({ origin: 'migration', encoded: migrated, again: () => this.#migrate(state, version) });
     return decodeValue(migrated);
   }
 
   /** The fields that the class has added since the state was stored. */
-  #addedFields(state: unknown): FieldPath[] {
+  addedFields(state: unknown): FieldPath[] {
     const added = addedFields(this.#initial.value, state, this.#layout?.deleted ?? []);
     if (added.every((path) => path.length === 1)) return added;
     // A nested object may be a dictionary. It must not gain an entry with a random name in every activation. Format 1
     // has not recorded deletions, so only an entry without content may come back.
-    const again = this.#profile.constructState(this.#key);
+    const again = this.#constructState();
     const isField = (path: FieldPath): boolean =>
       ownerOf(again, path) !== null && (this.#layout !== undefined || isEmpty(fieldAt(again, path)));
     return added.filter((path) => path.length === 1 || isField(path));
   }
 
   /**
-   * Gives the added fields their initial values before `onActivate`, and returns whether some are left out, because it
-   * may compute them from the old fields. A class with migrations does that there.
+   * Gives added fields their initial values, and returns whether there were any. @throws `state_too_new`
+   *
+   * @param adopt returns what to put into the field, for a private copy of the initial value
    */
-  prepare(state: unknown): boolean {
-    const profile = this.#profile;
-    const added = this.#addedFields(state);
-    const ready = added.filter((path) => profile.definition.stateVersion > 1 || !profile.isComputedByHook(path));
-    this.complete(state, ready);
-    return ready.length < added.length;
-  }
-
-  /** Gives added fields their initial values, and returns whether there were any. @throws `state_too_new` */
-  complete(state: unknown, added: readonly FieldPath[] = this.#addedFields(state)): boolean {
+  complete(
+    state: unknown,
+    added: readonly FieldPath[] = this.addedFields(state),
+    adopt: (value: unknown, path: FieldPath) => unknown = (value) => value,
+  ): boolean {
     if (added.length === 0) return false;
     const gone = added.find(([name = '']) => this.#layout?.replaced.includes(name));
     if (gone !== undefined)
       throw actorError('actor_field_migrated', 'not-applied', { actor: this.#label, field: gone.join('.') });
     const initial = decodeValue(this.#initial.encoded);
-    for (const path of added) copyField(initial, state, path);
-    this.#checks.push(() => this.#profile.isRepeatable(this.#key, this.#initial) || this.#areRepeatable(added));
+    for (const path of added)
+      setField(parentOf(state, path), path.at(-1) as string, adopt(fieldAt(initial, path), path));
+    const valuesIn = (from: unknown): unknown[] => added.map((path) => fieldAt(from, path));
+    const encoded = encodeState(this.#label, valuesIn(this.#initial.value));
+    this.#unstored.push({ origin: 'added fields', encoded, again: () => valuesIn(this.#constructState()) });
     return true;
   }
 
@@ -113,16 +118,26 @@ export class OpenedState {
     return true;
   }
 
-  /** Whether the state has a random value or a time that is not stored. Only the first call can return true. */
-  mustBeStored(): boolean {
-    return this.#checks.length > 0 && this.#checks.splice(0).some((isSame) => !isSame());
+  /**
+   * Whether the state has a random value or a time that is not stored. A quick check runs only once. A thorough check
+   * also finds a coin flip, but may run the constructor many times.
+   */
+  mustBeStored(isThorough: boolean): boolean {
+    if (this.#isChecked && !isThorough) return false;
+    this.#isChecked = true;
+    return this.#unstored.some(
+      (computed) =>
+        // A migration may well convert the times that the state has.
+        (computed.origin !== 'migration' && hasTime(decodeValue(computed.encoded), currentEnv().systemTime())) ||
+        !this.#profile.repeatability.isRepeatable(computed, isThorough),
+    );
   }
 
   /** Returns the layout to store with the state. */
   layoutFor(state: unknown): StateLayout {
     const { deleted = [], replaced = [] } = this.#layout ?? {};
     const version = this.#profile.definition.stateVersion;
-    this.#checks.length = 0;
+    this.#unstored.length = 0;
     return (this.#layout = { version, deleted: deletedFields(this.#initial.value, state, deleted), replaced });
   }
 
@@ -130,15 +145,8 @@ export class OpenedState {
     return labelOf(this.#profile.definition.type, this.#key);
   }
 
-  /** Checks only these fields of an initial state in which something is random or comes from the clock. */
-  #areRepeatable(paths: readonly FieldPath[]): boolean {
-    const valuesIn = (state: unknown): unknown[] => paths.map((path) => fieldAt(state, path));
-    const values = valuesIn(this.#initial.value);
-    const again = (): unknown => valuesIn(this.#profile.constructState(this.#key));
-    return (
-      isEmpty(values) ||
-      isRepeatable(encodeState(this.#label, values), again, TIME.test(inspect(values, { depth: null })))
-    );
+  #constructState(): unknown {
+    return this.#profile.constructIdle(this.#key)['state'];
   }
 
   #migrate(encoded: string, from: number): unknown {
@@ -167,7 +175,6 @@ export function stateTooNew(actor: string, version: number, known: number): Stor
   return actorError('actor_state_too_new', 'not-applied', { actor, version, limit: known });
 }
 
-/** Such a value is neither random nor a time, even if another field of the initial state is. */
 function isEmpty(value: unknown): boolean {
   if (value instanceof Map || value instanceof Set) return value.size === 0;
   return Array.isArray(value) || hasFields(value) ? Object.values(value).every(isEmpty) : !value;

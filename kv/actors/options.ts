@@ -12,7 +12,7 @@ import {
 } from '../calls/options.ts';
 import { isString } from '../servers/shape.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
-import { Actor, methodsOf, type ActorClass, type ActorMigrations } from './actor.ts';
+import { Actor, methodsOf, type ActorClass, type ActorMessageOptions, type ActorMigrations } from './actor.ts';
 import { isSqlRunner, type SqlRunner } from './sql-transaction.ts';
 
 /** The options of `actors`. They apply to this instance of the application. */
@@ -42,7 +42,7 @@ export interface ActorsOptions<Method = never> {
   readonly afterParking?: 'wait' | 'continue';
   /** `send` rejects with `overloaded` when about this many messages wait for one actor. Default: 10,000. */
   readonly backlogMax?: number;
-  /** How long an actor keeps an idempotency key or an event, in milliseconds. Default: 24 hours. */
+  /** How long an actor keeps an idempotency key or an event, in milliseconds. Default: 7 days. */
   readonly retentionMs?: number;
   /** The most events that an actor keeps. Default: 10,000. */
   readonly eventsMax?: number;
@@ -68,11 +68,9 @@ export interface ActorCallOptions {
 }
 
 /** The options of `Actors.send`. They apply to every message through the stub. */
-export interface ActorSendOptions {
-  /** The message runs no sooner than this many milliseconds from now. */
-  readonly delayMs?: number;
-  /** Makes the method run once per idempotency key. Calls and messages share the keys of a method. */
-  readonly idempotencyKey?: string;
+export interface ActorSendOptions extends ActorMessageOptions {
+  /** Stores the message on its own, also in a method of an actor or in its async context. Await the send. */
+  readonly detached?: boolean;
   /** In Postgres mode, stores the message in this open transaction, so that it commits with the application's rows. */
   readonly transaction?: SqlRunner;
 }
@@ -128,12 +126,17 @@ const DEFAULTS: Omit<Required<ActorsOptions>, 'readOnly'> = {
   retryMs: 1000,
   afterParking: 'wait',
   backlogMax: 10_000,
-  retentionMs: 24 * 3_600_000,
+  retentionMs: 7 * 24 * 3_600_000,
   eventsMax: 10_000,
 };
+export const DELAY: OptionRule = [
+  (ms) => Number.isFinite(ms) && Number(ms) < 1e12,
+  'a number of milliseconds from now, not a timestamp',
+];
+export const MESSAGE_RULES: OptionRules = { delayMs: DELAY, idempotencyKey: IDEMPOTENCY_KEY };
 export const SEND_RULES: OptionRules = {
-  delayMs: [(ms) => Number.isFinite(ms) && Number(ms) < 1e12, 'a number of milliseconds from now, not a timestamp'],
-  idempotencyKey: IDEMPOTENCY_KEY,
+  ...MESSAGE_RULES,
+  detached: BOOLEAN,
   transaction: [
     isSqlRunner,
     'a pg client in a transaction, not its pool, or a function (sql, values) that runs a query in one',
@@ -159,7 +162,7 @@ export function define(type: string, Class: ActorClass, options: ActorsOptions<s
       'actors',
       'options.readOnly',
       methods.has(name),
-      `an array of methods, and ${Class.name} has no ${name}`,
+      `an array of methods, and ${Class.name} has no method ${name}. Write ${name}() {}, and not ${name} = () => {}`,
     );
   const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => (value as unknown) !== undefined));
   return { type, Class, methods, readOnly: new Set(readOnly), ...versionsOf(Class), ...DEFAULTS, ...given };

@@ -1,40 +1,55 @@
-/** Finds out whether application code would compute the same value again, on any node and at any time. */
-// oxlint-disable-next-line no-restricted-imports -- The random functions are observed, and not called.
-import crypto from 'node:crypto';
-import { syncBuiltinESMExports } from 'node:module';
-import { encodeValue } from '../key.ts';
+/** Finds out, by comparing values, whether application code would compute the same value again. */
+import { types } from 'node:util';
+import { findField } from './fields.ts';
+import { tryEncode } from './snapshot.ts';
 
-/**
- * Whether `compute` returns the value that `encoded` holds, without reading the clock or a random number. A comparison
- * alone would miss `Date.now()` within one millisecond, and every second coin flip. If `mayBeTime` is false, the value
- * is known not to come from the clock.
- */
-export function isRepeatable(encoded: string, compute: () => unknown, mayBeTime = true): boolean {
-  let isObserved = false;
-  const observer: ProxyHandler<(...args: unknown[]) => unknown> = {
-    apply: (target, self, args) => ((isObserved = true), Reflect.apply(target, self, args)),
-    get: (target, name) => ((isObserved ||= name === 'now'), Reflect.get(target, name) as unknown),
-    construct: (target, args, newTarget) => {
-      isObserved ||= args.length === 0;
-      return Reflect.construct(target, args, newTarget) as object;
-    },
-  };
-  const sources: (readonly [object, string])[] = [
-    [Math, 'random'],
-    [crypto, 'randomInt'],
-    [crypto, 'randomBytes'],
-  ];
-  if (mayBeTime) sources.push([globalThis, 'Date']);
-  const originals = sources.map(([owner, name]) => Reflect.get(owner, name) as () => unknown);
-  sources.forEach(([owner, name], i) => Reflect.set(owner, name, new Proxy(originals[i] as () => unknown, observer)));
-  syncBuiltinESMExports();
+/** A value that the class has computed, and that is in no record. */
+export interface Computed {
+  readonly origin: 'initial state' | 'added fields' | 'migration';
+  readonly encoded: string;
+  again(): unknown;
+}
+
+/** A coin flip goes unnoticed with a probability of 2^-32. */
+const DRAWS = 32;
+const YEAR_MS: number = 365 * 86_400_000;
+const NEAR_YEARS = 10;
+
+/** What one thread has seen of one class. */
+export class Repeatability {
+  readonly #equalDraws = new Map<Computed['origin'], number | 'differed'>();
+
+  /** Computes the value once more. If `isThorough`, it does so until the class has had all its draws. */
+  isRepeatable(computed: Computed, isThorough: boolean): boolean {
+    let draws = this.#equalDraws.get(computed.origin) ?? 0;
+    for (let isFirst = true; draws !== 'differed' && (isFirst || (isThorough && draws < DRAWS)); isFirst = false)
+      draws = isEqualAgain(computed) ? draws + 1 : 'differed';
+    this.#equalDraws.set(computed.origin, draws);
+    return draws !== 'differed';
+  }
+}
+
+function isEqualAgain(computed: Computed): boolean {
   try {
-    const again = encodeValue(compute());
-    return !isObserved && again.ok && again.value === encoded;
+    return tryEncode(computed.again()) === computed.encoded;
   } catch {
     return false;
-  } finally {
-    sources.forEach(([owner, name], i) => Reflect.set(owner, name, originals[i]));
-    syncBuiltinESMExports();
   }
+}
+
+/**
+ * Whether the value contains a time of these years: a date, a timestamp in milliseconds or seconds, or this year. Two
+ * readings of the clock are usually equal, so a comparison would not find them.
+ */
+export function hasTime(value: unknown, nowMs: number): boolean {
+  const year = new Date(nowMs).getUTCFullYear();
+  const isNear = (ms: number): boolean => Math.abs(ms - nowMs) < NEAR_YEARS * YEAR_MS;
+  const isTime = (number: number): boolean => isNear(number) || isNear(1000 * number) || Math.abs(number - year) <= 1;
+  const matches = (one: unknown): boolean => {
+    if (types.isDate(one)) return isNear(one.getTime());
+    if (types.isMap(one) || types.isSet(one)) return hasTime([...one], nowMs);
+    if (typeof one === 'string') return (one.match(/\b\d{4,13}\b/g) ?? []).map(Number).some(isTime);
+    return (typeof one === 'number' || typeof one === 'bigint') && isTime(Number(one));
+  };
+  return findField(value, matches) !== null;
 }

@@ -1,17 +1,17 @@
 /**
  * Runs calls, messages and timers in an actor's turn: from the stored results, or by running a method.
  *
- * A method that only computes may start while the write of earlier calls is in flight. All other methods, and every
- * timer, start only when the state that they will see is durable.
+ * An `async` method and a timer start only when the state that they will see is durable. Other methods may start while
+ * the write of earlier calls is in flight.
  */
 import { Exit } from '../../runtime/index.ts';
-import { innerOf, messageOf, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
+import { innerOf, type LocalProcess, type Scheduler } from '../../runtime/internal.ts';
 import { log } from '../coordination/log-messages.ts';
 import type { Committer } from './committer.ts';
 import { actorError } from './error-messages.ts';
 import type { ActorInstance, Finish, Invocation } from './instance.ts';
 import { KeyUse } from './idempotency.ts';
-import { done, failed, hasReturned, labelOf, OPEN, PID, returned, valueOf } from './messages.ts';
+import { done, failed, failureOf, hasReturned, labelOf, OPEN, PID, returned } from './messages.ts';
 import type { ActorAnswer, ActorCall, Outcome } from './messages.ts';
 import { CALL_MS_MAX } from './options.ts';
 import type { ActorRecord, ActorTimer } from './record.ts';
@@ -122,12 +122,12 @@ export class Runner {
    */
   #invoke<T>(invocation: Invocation, finish: Finish<T>): T | Promise<T> {
     const [at, instance] = [this.#at, this.#instance];
-    const { method, timer } = invocation;
+    const { method } = invocation;
     if (method !== OPEN && !instance.profile.definition.methods.has(method)) {
       const fields = { actor: this.#label(), method, node: this.#self.node };
       return finish(failed(actorError('actor_method_missing', 'not-applied', fields)));
     }
-    const isReady = instance.isActive && timer === undefined && instance.profile.isImmediate(method);
+    const isReady = instance.isActive && !instance.mayWait(invocation);
     const result = isReady ? instance.invoke(invocation, finish) : this.#prepareAndInvoke(invocation, finish);
     if (!(result instanceof Promise)) return result;
     const watchdog = at.timers.add(CALL_MS_MAX, () => {
@@ -153,7 +153,7 @@ export class Runner {
       const isObsolete = !this.#self.alive || (timer !== undefined && !this.#record.timers.includes(timer));
       if (isObsolete) return finish(returned(method, null));
     }
-    if (timer !== undefined || !instance.profile.isImmediate(method)) {
+    if (instance.mayWait(invocation)) {
       instance.storeRandomValues();
       await this.#committer.whenDurable(true);
     }
@@ -182,7 +182,7 @@ export class Runner {
         const retryMs = Math.min(TIMER_RETRY_MS_MIN * 2 ** failures, TIMER_RETRY_MS_MAX);
         const next = { ...timer, dueMs: Math.ceil(nowMs + retryMs), failures: failures + 1 };
         record.timers = record.timers.map((one) => (one === timer ? next : one));
-        log(at, { code: 'actor_timer_failed', call, timer: name, retryMs, detail: messageOf(valueOf(outcome)) });
+        log(at, { code: 'actor_timer_failed', call, timer: name, retryMs, ...failureOf(outcome) });
       }
       record.touch(nowMs);
     });

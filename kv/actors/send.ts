@@ -1,76 +1,149 @@
-/** `Actors.send`: it joins the running call of an actor, the application's transaction, or nothing. */
+/** Decides what a message commits with: the running call of an actor, the application's transaction, or nothing. */
 import { currentEnv, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
+import { admit } from '../calls/capacity.ts';
 import { assertValidOptions } from '../calls/options.ts';
-import { closedGate } from '../calls/output-gate.ts';
+import { closedGate, ownPromise } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
+import { assertArgument } from '../coordination/error-messages.ts';
 import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
 import { encodeValue, unwrapChecked } from '../key.ts';
-import { admit } from '../calls/capacity.ts';
+import type { ActorMessageOptions } from './actor.ts';
 import { channelAt } from './channels.ts';
-import { assertItemSize } from './item-size.ts';
+import type { Message } from './entry.ts';
 import { actorError } from './error-messages.ts';
+import { assertItemSize } from './item-size.ts';
+import type { Courier } from './mail/courier.ts';
 import { labelOf } from './messages.ts';
-import { SEND_RULES, type ActorSendOptions, type Definition } from './options.ts';
+import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions, type Definition } from './options.ts';
 import { assertActorKey } from './record.ts';
 import { inserter } from './sql-transaction.ts';
+import { createStub } from './stub.ts';
 import { traceRequest } from './tracing.ts';
-import { currentTransaction } from './transaction.ts';
-import type { Message } from './entry.ts';
+import { transactionInContext, transactionOnStack, type Transaction } from './transaction.ts';
+
+/** The actors of one type. */
+export interface Receivers {
+  readonly definition: Definition;
+  /** It is called with the node of each message. */
+  prepare(at: Scheduler): void;
+}
+
+/** One use of a stub's method. */
+interface Send {
+  readonly receivers: Receivers;
+  readonly key: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+  readonly options: ActorSendOptions;
+  readonly trace: unknown;
+}
 
 const STORED_WITH_CALL = Promise.resolve();
+const receiversOf: WeakMap<object, Receivers> = new WeakMap();
 
-/** `prepare` is called with the node of each message. @throws `invalid_value` */
-export function createSender(
-  definition: Definition,
+/** Lets `this.send` take the handle that `actors` returns. */
+export function registerReceivers(handle: object, receivers: Receivers): void {
+  receiversOf.set(handle, receivers);
+}
+
+/** The stub of `this.send`. `current` returns the running call. @throws `invalid_value` */
+export function createMethodSender(
+  handle: object,
   key: string,
-  options: ActorSendOptions,
-  prepare: (at: Scheduler) => void,
+  options: ActorMessageOptions,
+  current: () => Transaction,
 ): object {
-  const { type, methods } = definition;
-  assertActorKey(`${type}.send`, key);
-  assertValidOptions(`${type}.send`, options, SEND_RULES);
-  const { delayMs = 0, idempotencyKey, transaction: runner } = options;
+  const receivers = receiversOf.get(handle) as Receivers;
+  const expected = 'the result of actors(type, Class), as in this.send(accounts, key)';
+  assertArgument('this.send', 'the first argument', receiversOf.has(handle), expected);
+  assertActorKey('this.send', key);
+  assertValidOptions('this.send', options, MESSAGE_RULES);
+  return senderOf(receivers, key, options, (send) => join(current(), send));
+}
 
-  const send = (method: string, args: readonly unknown[], trace: unknown): Promise<void> => {
-    const current = currentTransaction();
-    const call = current?.snapshot === null && runner === undefined ? current : null;
-    // An actor that works off a full backlog may have to send to itself, or to an actor that sends to it.
-    const backlogMax = current?.isRunning === true && current.isStored ? Infinity : definition.backlogMax;
-    try {
-      const at = currentScheduler();
-      if (!isServiceExpected(at)) throw noServiceError(at);
-      prepare(at);
-      const label = labelOf(type, key, method);
-      const message: Message = {
-        method,
-        args: assertItemSize(label, 'message', unwrapChecked(label, encodeValue(args, 'args'))),
-        ...(delayMs > 0 && { dueMs: Math.ceil(at.env.systemTime() + delayMs) }),
-        ...(idempotencyKey !== undefined && { idempotencyKey }),
-        ...(trace !== undefined && { trace }),
-      };
-      const { courier } = channelAt(at, type);
-      if (runner !== undefined) return courier.sendWith(key, message, backlogMax, inserter(at, label, runner));
-      if (call !== null) {
-        // The call may have been rolled back, and with it the change that the message belongs to.
-        if (!call.isRunning)
-          throw actorError('actor_outside_call', 'not-applied', { actor: call.label, operation: 'send' });
-        courier.backlogs.assertRoom(key, backlogMax);
-        call.write(key.length + message.args.length).sends.push({ to: { type, key }, message });
-        return STORED_WITH_CALL;
-      }
-      const store = (): Promise<void> =>
-        admit((held) => (held.holds(key.length + message.args.length), courier.send(key, message, backlogMax)), at);
-      return closedGate()?.then(store) ?? store();
-    } catch (error) {
-      // A method need not await its sends, so only a throw can keep it from committing without one.
-      if (call?.isRunning === true) throw error;
-      return refuseNextTurn(currentEnv(), error);
-    }
+/** The stub of `Actors.send`. @throws `invalid_value` */
+export function createSender(receivers: Receivers, key: string, options: ActorSendOptions): object {
+  const operation = `${receivers.definition.type}.send`;
+  assertActorKey(operation, key);
+  assertValidOptions(operation, options, SEND_RULES);
+  return senderOf(receivers, key, options, sendByContext, ownPromise);
+}
+
+function senderOf<T>(
+  receivers: Receivers,
+  key: string,
+  given: ActorSendOptions,
+  store: (send: Send) => T,
+  finish: (result: T) => T = (result) => result,
+): object {
+  const [{ definition }, options] = [receivers, { ...given }];
+  return createStub(definition, key, (method, args) =>
+    finish(
+      traceRequest('send', definition.type, method, (trace) => store({ receivers, key, method, args, options, trace })),
+    ),
+  );
+}
+
+/**
+ * Only a method on the stack proves that a send is its own. If the async context were trusted:
+ *
+ * 1. A method and a request handler share a rate limiter, which starts the handler's job in the method's context.
+ * 2. The handler's send joins the method's transaction, and resolves.
+ * 3. The method throws, and the message is gone.
+ */
+function sendByContext(send: Send): Promise<void> {
+  const { detached, transaction } = send.options;
+  const method = detached === true || transaction !== undefined ? undefined : transactionInContext();
+  if (method?.snapshot !== null) return storeAlone(send);
+  if (method === transactionOnStack()) return (join(method, send), STORED_WITH_CALL);
+  const operation = labelOf(send.receivers.definition.type, send.key, send.method);
+  const error = actorError('actor_send_unowned', 'not-applied', { operation, call: method.label });
+  // A method need not await its sends, so only a throw can keep it from committing without one.
+  if (method.isRunning) throw error;
+  return refuseNextTurn(currentEnv(), error);
+}
+
+function join(call: Transaction, send: Send): void {
+  const { key, receivers } = send;
+  const { courier, message } = prepare(send);
+  courier.backlogs.assertRoom(key, backlogMaxOf(receivers, call));
+  call.write(key.length + message.args.length).sends.push({ to: { type: receivers.definition.type, key }, message });
+}
+
+function storeAlone(send: Send): Promise<void> {
+  const { key, receivers, options } = send;
+  const backlogMax = backlogMaxOf(receivers, transactionInContext());
+  try {
+    const { at, label, courier, message } = prepare(send);
+    if (options.transaction !== undefined)
+      return courier.sendWith(key, message, backlogMax, inserter(at, label, options.transaction));
+    const store = (): Promise<void> =>
+      admit((held) => (held.holds(key.length + message.args.length), courier.send(key, message, backlogMax)), at);
+    return closedGate()?.then(store) ?? store();
+  } catch (error) {
+    return refuseNextTurn(currentEnv(), error);
+  }
+}
+
+/** An actor that works off a full backlog may have to send to itself, or to an actor that sends to it. */
+function backlogMaxOf({ definition }: Receivers, sender: Transaction | undefined): number {
+  return sender?.isRunning === true && sender.isStored ? Infinity : definition.backlogMax;
+}
+
+function prepare(send: Send): { at: Scheduler; label: string; courier: Courier; message: Message } {
+  const { receivers, key, method, args, trace } = send;
+  const { delayMs = 0, idempotencyKey } = send.options;
+  const { type } = receivers.definition;
+  const at = currentScheduler();
+  if (!isServiceExpected(at)) throw noServiceError(at);
+  receivers.prepare(at);
+  const label = labelOf(type, key, method);
+  const message: Message = {
+    method,
+    args: assertItemSize(label, 'message', unwrapChecked(label, encodeValue(args, 'args'))),
+    ...(delayMs > 0 && { dueMs: Math.ceil(at.env.systemTime() + delayMs) }),
+    ...(idempotencyKey !== undefined && { idempotencyKey }),
+    ...(trace !== undefined && { trace }),
   };
-
-  const sender: Record<string, unknown> = {};
-  for (const method of methods)
-    sender[method] = (...args: unknown[]): Promise<void> =>
-      traceRequest('send', type, method, (trace) => send(method, args, trace));
-  return sender;
+  return { at, label, courier: channelAt(at, type).courier, message };
 }

@@ -56,7 +56,7 @@ export function scanStates(profile: ClassProfile, options: ActorKeysOptions): Li
 export function stateIn(profile: ClassProfile, key: string, head: RegisterState): unknown {
   const stored = actorIn(head);
   if (stored === null || !exists(stored)) return undefined;
-  const opened = new OpenedState(profile, key, profile.constructState(key));
+  const opened = new OpenedState(profile, key, profile.constructIdle(key)['state']);
   const state = opened.read(stored);
   opened.complete(state);
   return state;

@@ -8,7 +8,10 @@ export function traceRequest<T>(kind: 'call' | 'send', type: string, method: str
   return hooks.trace({ kind, of: `${type}.${method}`, what: undefined }, () => start(hooks.currentContext()));
 }
 
-export function traceMethod<T>(type: string, method: string, trace: unknown, run: () => T): T {
+export function traceMethod<T>(type: string, method: string, isMessage: boolean, trace: unknown, run: () => T): T {
   if (traceHooks === null || trace === undefined) return run();
-  return traceHooks.trace({ kind: 'handle', of: `${type}.${method}`, what: undefined, context: trace }, run);
+  return traceHooks.trace(
+    { kind: isMessage ? 'handle' : 'serve', of: `${type}.${method}`, what: undefined, context: trace },
+    run,
+  );
 }

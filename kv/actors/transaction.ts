@@ -1,5 +1,5 @@
 /** One run of an actor's method, which is also the async context of the code that the method starts. */
-import { outputGates, type OutputGate } from '../calls/output-gate.ts';
+import { gateInContext, gateOnStack, type OutputGate } from '../calls/output-gate.ts';
 import type { SortKey } from '../order.ts';
 import { actorError } from './error-messages.ts';
 import type { Outgoing } from './entry.ts';
@@ -44,6 +44,10 @@ export class Transaction implements OutputGate {
   isStored = false;
   isDestroying = false;
   isRunning = true;
+  hasReadCallId = false;
+  /** Whether a read-only method has changed its copy of the state while this method was running. */
+  mayHaveLostChanges = false;
+  ownPromises: unknown[] | null = null;
   /** The calls to other actors whose replies the method is waiting for, with the labels of those actors. */
   awaited: Map<Probe, string> | null = null;
   #step: PathStep | null = null;
@@ -81,7 +85,12 @@ export class Transaction implements OutputGate {
   }
 }
 
-/** The transaction that the running code belongs to. It may have ended. */
-export function currentTransaction(): Transaction | undefined {
-  return outputGates.getStore() as Transaction | undefined;
+/** The transaction whose method is on the stack. The running code certainly belongs to it. */
+export function transactionOnStack(): Transaction | undefined {
+  return gateOnStack() as Transaction | undefined;
+}
+
+/** The transaction in the async context. It may have ended, and the running code may belong to someone else. */
+export function transactionInContext(): Transaction | undefined {
+  return gateInContext() as Transaction | undefined;
 }

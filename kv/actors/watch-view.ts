@@ -37,16 +37,15 @@ async function* watchUntil(ending: AbortController, find: () => WatchedActor): A
 async function* views(actor: WatchedActor, signal: AbortSignal): AsyncGenerator<unknown, void> {
   const { at, definition, key } = actor;
   const profile = new ClassProfile(definition);
-  const initial = profile.constructState(key);
+  const { state: initial, onActivate } = profile.constructIdle(key);
   let asked = null as { readonly stored: string | null; readonly state: unknown } | null;
   for (let isFirst = true; !signal.aborted;)
     for await (const stored of watchState(at, actorKey(definition.type, key), signal)) {
       const opened = new OpenedState(profile, key, initial);
       const state = opened.read(stored);
-      const hasGaps = opened.prepare(state);
-      opened.complete(state);
+      const hasGaps = opened.complete(state) && onActivate !== undefined;
       // An activation would bring back an actor that has just been destroyed.
-      const needsActor = stored.state === null && !isFirst ? false : hasGaps || opened.mustBeStored();
+      const needsActor = stored.state === null && !isFirst ? false : hasGaps || opened.mustBeStored(true);
       if (needsActor && asked?.stored !== stored.state) {
         asked = { stored: stored.state, state: await actor.open(signal) };
         // The watch starts over, so that its next state is not older than the answer.

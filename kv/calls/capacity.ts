@@ -5,6 +5,7 @@
  */
 import { HEAP_BYTES_MAX, refuseNextTurn, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
+import { ownPromise } from './output-gate.ts';
 
 /** The estimated memory of a call without its key and its value, and that of a listing or a watch. */
 const CALL_BYTES = 4096;
@@ -101,7 +102,7 @@ export class Call {
 /** Runs a call if there is capacity. `run` is not called otherwise, so a refusal does not even encode the value. */
 export function admit<T>(run: (call: Call) => Promise<T>, at: Scheduler | null = runningScheduler()): Promise<T> {
   const capacity = at === null ? null : capacityOf(at, 'calls');
-  return capacity !== null && capacity.load >= 1 ? capacity.refuse() : runAdmitted(run, new Call(capacity));
+  return ownPromise(capacity !== null && capacity.load >= 1 ? capacity.refuse() : runAdmitted(run, new Call(capacity)));
 }
 
 async function runAdmitted<T>(run: (call: Call) => Promise<T>, call: Call): Promise<T> {

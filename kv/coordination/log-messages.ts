@@ -29,10 +29,10 @@ export interface CoordinationLogFields {
   actor_stuck: { call: string; limitMs: number };
   actor_late_change: { actor: string; isKept: boolean };
   actor_repaired: { actor: string; action: string; by: string };
-  actor_timer_failed: { call: string; timer: string; retryMs: number; detail: string };
-  actor_message_failed: { call: string; id: string; retryMs: number; detail: string };
+  actor_timer_failed: Failure & { call: string; timer: string; retryMs: number };
+  actor_message_failed: Failure & { call: string; id: string; retryMs: number };
   actor_message_waits: { call: string; id: string; detail: string };
-  actor_message_parked: { call: string; id: string; attempts: number; isBlocking: boolean; detail: string };
+  actor_message_parked: Failure & { call: string; id: string; attempts: number; isBlocking: boolean };
   cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
   cron_run_died: { schedule: string; tick: string; runner: string };
   /** `last` is null if the ticks that were missed precede those that still run. */
@@ -44,6 +44,13 @@ export interface CoordinationLogFields {
   cron_record_reset: { schedule: string };
   cron_record_unusable: { schedule: string; detail: string };
 }
+
+interface Failure {
+  detail: string;
+  stack: readonly string[];
+}
+
+const withStack = ({ detail, stack }: Failure): string => [detail, ...stack].join('\n    ');
 
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   lease_lost: error(
@@ -92,15 +99,15 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   actor_repaired: warn((f) => `${f.actor} was repaired by ${f.by}: ${f.action}.`),
   actor_timer_failed: warn(
-    (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${f.detail}`,
+    (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${withStack(f)}`,
   ),
   actor_message_failed: warn(
-    (f) => `${f.call} failed for message ${f.id} and is retried in ${f.retryMs} ms: ${f.detail}`,
+    (f) => `${f.call} failed for message ${f.id} and is retried in ${f.retryMs} ms: ${withStack(f)}`,
   ),
   actor_message_waits: warn((f) => `Message ${f.id} for ${f.call} waits for a deploy: ${f.detail}`),
   actor_message_parked: error(
     (f) =>
-      `Message ${f.id} for ${f.call} was parked after ${f.attempts} attempts${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${f.detail}`,
+      `Message ${f.id} for ${f.call} was parked after ${f.attempts} attempts${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${withStack(f)}`,
   ),
   cron_job_stuck: warn(
     (f) =>

@@ -4,6 +4,7 @@ import { hasCode, isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
 import { aborted, StoreError, writeOnce } from '../errors.ts';
 import { admit, admitIterator, READER_BYTES, type Call } from '../calls/capacity.ts';
+import { ownPromise } from '../calls/output-gate.ts';
 import { instanceStatus } from './instance-status.ts';
 import { fenced, lockLostError } from '../bucket/operations/holding.ts';
 import { unwrapChecked, decodeValue, encodeKey, encodeValue } from '../key.ts';
@@ -80,7 +81,7 @@ async function putWith<T>(key: Key, value: string, options: PutOptions): Promise
  * deleted. A put on an existing key writes nothing, so it is never `fenced`.
  */
 function put<T = unknown>(key: unknown, value: T, options: PutOptions = NO_OPTIONS): Promise<PutResult<T>> {
-  return admit((call) => putAdmitted(call, key, value, options)).catch(asOverloaded);
+  return ownPromise(admit((call) => putAdmitted(call, key, value, options)).catch(asOverloaded));
 }
 
 function asOverloaded(error: unknown): Failed {
@@ -296,7 +297,7 @@ export const PaxosKV: {
 type Picker<T> = (cell: Cell) => Found<T> | null;
 
 function lookUp<T>(key: unknown, options: GetOptions<T>, pick: Picker<T>): Promise<GetResult<T>> {
-  return admit((call) => lookUpAdmitted(call, key, options, pick)).catch(asOverloaded);
+  return ownPromise(admit((call) => lookUpAdmitted(call, key, options, pick)).catch(asOverloaded));
 }
 
 function lookUpAdmitted<T>(call: Call, key: unknown, options: GetOptions<T>, pick: Picker<T>): Promise<GetResult<T>> {

@@ -10,12 +10,15 @@ import { keepContext } from './context.ts';
 import type { Destination, Self } from './self.ts';
 
 export interface TraceStep {
-  /** `call` and `send` are requests to `of`. `handle` is the work of the server `of`. `store` is a store operation. */
-  readonly kind: 'call' | 'send' | 'handle' | 'store';
+  /**
+   * `call` and `send` are requests to `of`. `handle` is the work of `of` on a message, and `serve` is a call of the
+   * method `of`. `store` is a store operation.
+   */
+  readonly kind: 'call' | 'send' | 'handle' | 'serve' | 'store';
   readonly of: unknown;
   /** The message, or the name of the operation. */
   readonly what: unknown;
-  /** For `handle`: the trace context that arrived with the message. */
+  /** For `handle` and `serve`: the trace context that arrived with the message. */
   readonly context?: unknown;
   /** For `store`: returns the key. */
   readonly key?: () => unknown;

@@ -25,6 +25,7 @@ export interface ErrorFields {
 /** The properties that are sent separately, and `__proto__`, which is never sent. */
 const NOT_OWN: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause', '__proto__']);
 const FIELD_DEPTH_MAX = 12;
+const ISSUES_MAX = 10_000;
 /** This is no less than a message may have, so that an error that was received can be forwarded unchanged. */
 const CAUSE_DEPTH_MAX = 1100;
 /** This leaves room for the terms that wrap a thrown error. */
@@ -88,12 +89,26 @@ class Selection {
     return whole ?? this.#someFields(cause, Object.keys(cause), Math.min(depth, FIELD_DEPTH_MAX));
   }
 
+  /** The issues of a validation error often refer to a schema or to the input. Each loses only its bad fields. */
+  #issues(issues: readonly unknown[], depth: number): unknown[] {
+    if (depth < 0) throw DROPPED;
+    const kept = Array.from(issues.slice(0, ISSUES_MAX), (issue) => {
+      this.#spend(primitiveBytes(0));
+      if (typeof issue !== 'object' || issue === null) return this.#copy(issue, depth);
+      return attempt(() =>
+        this.#someFields(issue, [...new Set(['message', 'path', ...Object.keys(issue)])], depth - 2),
+      );
+    });
+    return kept.filter((issue) => issue !== undefined);
+  }
+
   #someFields(from: object, names: readonly string[], depth: number): Record<string, unknown> | undefined {
     let kept: Record<string, unknown> | undefined;
     for (const name of names) {
       const value = this.#withHalf(() => {
         this.#spend(primitiveBytes(name));
-        return this.#copy((from as Readonly<Record<string, unknown>>)[name], depth);
+        const field = (from as Readonly<Record<string, unknown>>)[name];
+        return name === 'issues' && Array.isArray(field) ? this.#issues(field, depth) : this.#copy(field, depth);
       });
       if (value !== undefined) setField((kept ??= {}), name, value);
     }
@@ -174,8 +189,8 @@ export function isReadableText(text: unknown): boolean {
 
 function ownNames(error: Error): string[] {
   const names = Object.keys(error);
-  // The errors of an AggregateError are not enumerable.
-  return Object.hasOwn(error, 'errors') && !names.includes('errors') ? [...names, 'errors'] : names;
+  // The errors of an AggregateError and the issues of a validation library need not be enumerable.
+  return [...names, ...['errors', 'issues'].filter((name) => name in error && !names.includes(name))];
 }
 
 function attempt<T>(read: () => T): T | undefined {

@@ -113,8 +113,8 @@ export function hostAccounts(surroundings: Surroundings, options: ActorsOptions)
     #pay(side: Entry['side'], payment: Payment): void {
       const { to, route, delayMs } = payment;
       this.#book(side, payment);
-      if (route === 'relayed') void accounts.send(this.key).relay(payment);
-      else void accounts.send(to, { delayMs }).deposit(payment);
+      if (route === 'relayed') this.send(accounts, this.key).relay(payment);
+      else this.send(accounts, to, { delayMs }).deposit(payment);
     }
 
     #book(side: Entry['side'], payment: Payment): void {

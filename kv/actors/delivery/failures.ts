@@ -1,9 +1,8 @@
 /** What becomes of a message whose method has failed: it runs again, or it is parked until someone decides. */
-import { messageOf } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import type { ActorParts } from '../actor-parts.ts';
 import { OVERDUE_MS, overdueIn } from '../mail/parked.ts';
-import { failureCodeOf, labelOf, threw, valueOf, type Outcome } from '../messages.ts';
+import { failureCodeOf, failureOf, labelOf, threw, type Outcome } from '../messages.ts';
 import type { ActorRecord } from '../record.ts';
 import { DELAYED, PARKED, RETRY, type HeldMessage } from '../rows/ledger.ts';
 
@@ -22,7 +21,8 @@ export function onFailure(
   const { at, type, key, record, definition } = actor;
   const nowMs = Math.ceil(at.env.systemTime());
   const code = failureCodeOf(outcome);
-  const fields = { call: labelOf(type, key, message.method), id: message.id, detail: messageOf(valueOf(outcome)) };
+  const { detail, stack } = failureOf(outcome);
+  const fields = { call: labelOf(type, key, message.method), id: message.id, detail };
   if (code === 'no_method' || code === 'state_too_new') {
     if (message.awaitsDeploy === undefined) log(at, { code: 'actor_message_waits', ...fields });
     return { ...message, awaitsDeploy: message.awaitsDeploy ?? { sinceMs: nowMs, outcome }, dueMs: nowMs + DEPLOY_MS };
@@ -32,16 +32,16 @@ export function onFailure(
     const retryMs = Math.ceil(
       Math.min(definition.retryMs * 2 ** message.attempts, Math.max(RETRY_MS_MAX, definition.retryMs)),
     );
-    log(at, { code: 'actor_message_failed', ...fields, retryMs });
+    log(at, { code: 'actor_message_failed', ...fields, retryMs, stack });
     return { ...message, attempts, awaitsDeploy: undefined, dueMs: nowMs + retryMs };
   }
   // A message that reuses a key is most likely a duplicate, on which no later message depends.
   const isBlocking = isOrdered && definition.afterParking === 'wait' && code !== 'key_reused';
-  const kept = outcome.length > ERROR_BYTES_MAX ? threw(new Error(fields.detail.slice(0, 1000))) : outcome;
+  const kept = outcome.length > ERROR_BYTES_MAX ? threw(new Error(detail.slice(0, 1000))) : outcome;
   PARKED.set(record.ledger, message.id, { ...message, attempts, outcome: kept, parkedMs: nowMs, isBlocking });
   record.notes.parked = (record.notes.parked ?? 0) + 1;
   if (isBlocking) record.notes.isBlocked = true;
-  log(at, { code: 'actor_message_parked', ...fields, attempts, isBlocking });
+  log(at, { code: 'actor_message_parked', ...fields, attempts, isBlocking, stack });
   return null;
 }
 

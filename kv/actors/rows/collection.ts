@@ -1,6 +1,7 @@
 /** The ordered collections of an actor, which `this.storage` returns. */
 import { refuseNextTurn, currentEnv } from '../../../runtime/internal.ts';
 import { assertValidOptions, BOOLEAN, type OptionRule, type OptionRules } from '../../calls/options.ts';
+import { ownPromise } from '../../calls/output-gate.ts';
 import { assertArgument } from '../../coordination/error-messages.ts';
 import { decodeValue, encodeKey, encodeValue, isName, unwrapChecked } from '../../key.ts';
 import {
@@ -140,7 +141,7 @@ export class RowCollection<Key extends RowKey, Value> implements Collection<Key,
 
   /** A loop that retries a refused read must not block the event loop. */
   #read<T>(method: string, read: (operation: string) => Promise<T>): Promise<T> {
-    return read(`${this.#name}.${method}`).catch((error: unknown) => refuseNextTurn(currentEnv(), error));
+    return ownPromise(read(`${this.#name}.${method}`).catch((error: unknown) => refuseNextTurn(currentEnv(), error)));
   }
 
   #sortKeyOf(operation: string, key: Key): SortKey {

@@ -92,6 +92,11 @@ export function leaseTimes(leaseMs: number): LeaseTimes {
   return { leaseMs, renewMs: leaseMs / 5, validMs: 0.88 * leaseMs, stopMs: 0.09 * leaseMs };
 }
 
+/** The wall clock for leases. A test that moves `Date.now` must not end them. */
+export function leaseClock(env: Env): number {
+  return env.machineTime?.() ?? env.systemTime();
+}
+
 /** A holder's deadline. The monotonic clock stops while the machine is suspended, so the system clock counts too. */
 export class Deadline {
   readonly #env: Env;
@@ -101,11 +106,11 @@ export class Deadline {
   constructor(env: Env, afterMs: number) {
     this.#env = env;
     this.#atMs = env.now() + afterMs;
-    this.#atSystemMs = env.systemTime() + afterMs;
+    this.#atSystemMs = leaseClock(env) + afterMs;
   }
 
   /** Negative after the deadline. */
   remainingMs(): number {
-    return Math.min(this.#atMs - this.#env.now(), this.#atSystemMs - this.#env.systemTime());
+    return Math.min(this.#atMs - this.#env.now(), this.#atSystemMs - leaseClock(this.#env));
   }
 }

@@ -35,7 +35,7 @@ import { selectsOf } from '../../selector.ts';
 import { pause, within } from '../../waiting.ts';
 import { coordinationError } from '../error-messages.ts';
 import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/lease-watcher.ts';
-import { leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
+import { leaseClock, leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
 import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
 import { log } from '../log-messages.ts';
 import { isPending, type TrackedRequest } from './local-queue.ts';
@@ -225,7 +225,7 @@ export class LockServer
   }
 
   #sendDeadline(client: Client): void {
-    const systemMs = this.#at.env.systemTime();
+    const systemMs = leaseClock(this.#at.env);
     const { leaseMs } = this.#lease.times;
     this.#send(client, 0, { kind: 'renewed', leaseMs, remainingMs: this.#lease.remainingMs(), systemMs });
   }

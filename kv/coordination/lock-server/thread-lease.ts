@@ -2,7 +2,7 @@
  * The node's lease as one thread knows it. The thread keeps the deadline itself, in case the lock server is blocked.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { Deadline, LEASE_MS_DEFAULT, leaseTimes, type LeaseTimes } from '../leases/lease.ts';
+import { Deadline, LEASE_MS_DEFAULT, leaseClock, leaseTimes, type LeaseTimes } from '../leases/lease.ts';
 import type { LeaseEvent, LossReason } from './messages.ts';
 
 export interface LeaseDependent {
@@ -50,7 +50,7 @@ export class ThreadLease {
     if (event.kind === 'leaseLost') return this.#loseAll();
     this.times = leaseTimes(event.leaseMs);
     // Threads share only the system clock. It tells how long the event has waited for this thread.
-    const ageMs = Math.max(0, this.#env.systemTime() - event.systemMs);
+    const ageMs = Math.max(0, leaseClock(this.#env) - event.systemMs);
     this.#deadline = new Deadline(this.#env, event.remainingMs - ageMs);
     this.#armTimer();
     for (const hold of this.#holds) hold.onRenewed();

@@ -1,5 +1,6 @@
 /** Bounds the calls of one thread that wait for a lock, so that they cannot exhaust its heap. */
 import { HEAP_BYTES_MAX, refuseNextTurn, runningScheduler, type Scheduler } from '../../../runtime/internal.ts';
+import { ownPromise } from '../../calls/output-gate.ts';
 import { coordinationError } from '../error-messages.ts';
 
 /** A waiting call takes about a quarter of this. */
@@ -21,7 +22,7 @@ export function countWaiter(at: Scheduler, weight = 1): () => void {
  */
 export function admitWaiter<T>(run: () => Promise<T>): Promise<T> {
   const at = runningScheduler();
-  return at !== null && (countsAt.get(at) ?? 0) >= WAITERS_MAX ? refuse(at) : run();
+  return ownPromise(at !== null && (countsAt.get(at) ?? 0) >= WAITERS_MAX ? refuse(at) : run());
 }
 
 /** The calls of one turn share a rejected promise, because an error or a promise for each would fill the heap too. */

@@ -1,5 +1,6 @@
 /** `locks`: the Web Locks API (https://www.w3.org/TR/web-locks/), with the whole cluster as its scope. */
 import { onAbort, pidThread, signalOption } from '../../../runtime/internal.ts';
+import { ownPromise } from '../../calls/output-gate.ts';
 import { StoreError, type StoreErrorCode } from '../../errors.ts';
 import type { Hold } from './hold.ts';
 import { queryLocks, type LockRequestStatus } from './query.ts';
@@ -67,7 +68,7 @@ function request<T>(
   second: WebLockOptions | WebLockCallback<T>,
   third?: WebLockCallback<T>,
 ): Promise<T> {
-  return new Promise((resolve, reject) => {
+  const requested = new Promise<T>((resolve, reject) => {
     if (typeof given === 'symbol') throw new TypeError('locks.request: the name must be a string');
     const name = String(given);
     const callback = third ?? second;
@@ -94,6 +95,7 @@ function request<T>(
       else reject(granted === undefined || granted?.state === 'lost' ? asWebError(error) : error);
     });
   });
+  return ownPromise(requested);
 }
 
 /**

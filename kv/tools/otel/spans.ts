@@ -135,7 +135,7 @@ class Spans implements TraceHooks {
 
   trace<T>(step: TraceStep, fn: () => T): T {
     const { context, trace } = this.#api;
-    const parent = step.kind === 'handle' ? this.#extract(step.context) : context.active();
+    const parent = step.kind === 'handle' || step.kind === 'serve' ? this.#extract(step.context) : context.active();
     if (trace.getSpan(parent) === undefined || parent.getValue(IN_STORE_OPERATION) === true) return fn();
     const { name, ...options } = describe(step);
     const span = trace.getTracer(SYSTEM).startSpan(name, options, parent);
@@ -227,6 +227,8 @@ function describe({ kind, of, what, key }: TraceStep): Described {
     }
     case 'handle':
       return describeHandling(of as string, what);
+    case 'serve':
+      return describeServing(of as string);
     case 'store': {
       const operation = String(what);
       return {
@@ -243,11 +245,12 @@ function describe({ kind, of, what, key }: TraceStep): Described {
   }
 }
 
+function describeServing(name: string): Described {
+  return { name, kind: SERVER, attributes: { 'rpc.system.name': SYSTEM, 'rpc.method': name } };
+}
+
 function describeHandling(by: string, message: unknown): Described {
-  if (isTagged(message, GEN_CALL, 3)) {
-    const name = `${by}.handleCall`;
-    return { name, kind: SERVER, attributes: { 'rpc.system.name': SYSTEM, 'rpc.method': name } };
-  }
+  if (isTagged(message, GEN_CALL, 3)) return describeServing(`${by}.handleCall`);
   const callback = isCast(message) ? '.handleCast' : '.handleInfo';
   const name = message === undefined ? by : by + callback;
   return { name, kind: CONSUMER, attributes: messaging(name, 'process') };

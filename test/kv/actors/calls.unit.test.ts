@@ -225,7 +225,7 @@ test('a call cycle is refused at once with its path, and a diamond-shaped call g
       return next === undefined ? this.key : relayOf(next).pass(rest);
     }
 
-    fanOut(routes: string[][]): Promise<string[]> {
+    async fanOut(routes: string[][]): Promise<string[]> {
       return Promise.all(routes.map((keys) => this.pass(keys)));
     }
   }
@@ -272,7 +272,7 @@ test('a signal ends the wait for a call, and a signal that is already aborted pr
 
 test('a method that never returns is rolled back and logged, and the actor serves calls again', () => {
   class Stuck extends Counter {
-    hang(): Promise<void> {
+    async hang(): Promise<void> {
       this.state.count = 100;
       return never();
     }

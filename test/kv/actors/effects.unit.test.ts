@@ -31,8 +31,12 @@ class Order extends Actor {
     await sleep(1);
   }
 
-  byReturnedPromise(): Promise<void> | null {
+  async byReturnedPromise(): Promise<unknown> {
     return this.state.isPaid ? this.byAwaitedRequest() : null;
+  }
+
+  byOwnPromise(): Promise<unknown> | null {
+    return this.state.isPaid ? withLock('receipt', () => this.mail()) : null;
   }
 
   byActorCall(): void {
@@ -60,6 +64,7 @@ const WAYS = [
   'byTimer',
   'byAwaitedRequest',
   'byReturnedPromise',
+  'byOwnPromise',
   'byActorCall',
   'bySet',
   'byUpdate',

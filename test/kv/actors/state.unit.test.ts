@@ -4,7 +4,7 @@ import { randomInt, randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { Actor, actors } from '../../../kv/index.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, countRegisters, keysUpTo, simulateActors } from './kit.ts';
+import { Counter, countRegisters, simulateActors } from './kit.ts';
 
 const SLEEPY = { nodes: 1, actors: { idleMs: 500 } };
 
@@ -24,8 +24,10 @@ function showing(initial: (key: string) => unknown) {
 
 const UNREPEATABLE: Record<string, () => unknown> = {
   'a UUID': () => randomUUID(),
-  'a coin flip': () => Math.random() < 0.5,
-  'a coin flip of node:crypto': () => randomInt(2),
+  'a random number': () => Math.random(),
+  'the end of a trial': () => new Date(Date.now() + 30 * 86_400_000),
+  'the time in seconds': () => Math.floor(Date.now() / 1000),
+  'the day': () => new Map([['since', new Date().toISOString().slice(0, 10)]]),
   'the time': () => Date.now(),
   'the year': () => new Date().getFullYear(),
 };
@@ -44,36 +46,48 @@ for (const [name, initial] of Object.entries(UNREPEATABLE))
         };
         assert.deepEqual(await subjects.keys(), Object.keys(shown));
         await sleep(2000);
-        for (const [key, value] of Object.entries(shown)) assert.equal(await subjects.get(key).show(), value);
+        for (const [key, value] of Object.entries(shown)) assert.deepEqual(await subjects.get(key).show(), value);
       }),
     ));
 
-test('a coin flip of a random function that cannot be observed is stored', () => {
-  const random = randomInt;
-  class Experiment extends Actor {
-    state = { variant: random(2) };
-
-    show(): number {
-      return this.state.variant;
-    }
-  }
-  return simulateActors(Counter, { nodes: 1 }, ({ cluster }) =>
+test('a coin flip is stored at the latest when the actor falls asleep, also for the first actor of a class', () =>
+  simulateActors(Counter, { nodes: 1 }, ({ cluster }) =>
     cluster.nodes[0].run(async () => {
-      for (const type of keysUpTo(12)) {
-        const experiments = actors(type, Experiment);
-        await experiments.get('a').show();
-        assert.deepEqual(await experiments.keys(), ['a']);
-      }
+      // The constructor runs three times before the first reply.
+      const flips = [0, 0, 0, 0, 0, 1];
+      const experiments = actors(
+        'experiment',
+        showing(() => flips.shift() ?? randomInt(2)),
+        { idleMs: 500 },
+      );
+      assert.equal(await experiments.get('a').show(), 0);
+      await sleep(2000);
+      assert.deepEqual(await experiments.peek('a'), { value: 0 });
+      await experiments.get('b').show();
+      assert.deepEqual(await experiments.keys(), ['a', 'b']);
     }),
-  );
-});
+  ));
+
+test('a constructor finds the globals that the application has, and runs at most three times for a call', () =>
+  simulateActors(Counter, { nodes: 1 }, ({ cluster }) =>
+    cluster.nodes[0].run(async () => {
+      const seen: unknown[] = [];
+      const Class = showing(() => (seen.push([Date, Math.random]), 'a random word'));
+      await actors('plain', Class).get('a').show();
+      assert.deepEqual(
+        seen,
+        [0, 1, 2].map(() => [Date, Math.random]),
+      );
+    }),
+  ));
 
 test('reading an actor whose initial state depends only on its key leaves nothing behind', () =>
   simulateActors(
-    showing((key) => [key, new Date(0)]),
+    showing((key) => [key, new Date(0), 3000, 86_400_000]),
     SLEEPY,
     async ({ cluster, on }) => {
-      for (const key of ['a', 'b']) assert.deepEqual(await on(cluster.nodes[0], key).show(), [key, new Date(0)]);
+      for (const key of ['a', 'b'])
+        assert.deepEqual(await on(cluster.nodes[0], key).show(), [key, new Date(0), 3000, 86_400_000]);
       await cluster.advance(2000);
       assert.equal(await countRegisters(cluster.nodes[0]), 0);
     },
@@ -92,33 +106,6 @@ test('actors do not share an object that their initial states refer to', () => {
   return simulateActors(Cart, { nodes: 1 }, async ({ cluster, on }) => {
     for (const key of ['anna', 'ben']) assert.deepEqual(await on(cluster.nodes[0], key).add(key), [key]);
     assert.deepEqual(DEFAULTS.items, []);
-  });
-});
-
-test('a field that refers to a part of the state follows the state', () => {
-  class Cart extends Actor {
-    state = { items: [] as string[] };
-    items = this.state.items;
-
-    add(item: string): string[] {
-      this.items.push(item);
-      return this.state.items;
-    }
-  }
-  class Hidden extends Actor {
-    state = { items: [] as string[] };
-    readonly #items = this.state.items;
-
-    add(item: string): number {
-      return this.#items.push(item);
-    }
-  }
-  return simulateActors(class extends Cart {}, SLEEPY, async ({ cluster, on }) => {
-    const hidden = cluster.nodes[0].run(() => actors('hidden', Hidden).get('a').add('tea'));
-    await assert.rejects(hidden, { code: 'invalid_value', message: /#items/ });
-    await on(cluster.nodes[0]).add('tea');
-    await cluster.advance(2000);
-    assert.deepEqual(await on(cluster.nodes[0]).add('milk'), ['tea', 'milk']);
   });
 });
 

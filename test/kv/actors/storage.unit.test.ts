@@ -189,7 +189,7 @@ test('a class keeps its own methods and fields named storage, emit and send', as
       return this.send(`emit ${String(event)}`);
     }
 
-    send(line: string): unknown[] {
+    override send(line: string): unknown[] {
       return (this.state.log = [...this.state.log, line]);
     }
   }

@@ -5,39 +5,12 @@ import { test } from 'node:test';
 import { OpenedState } from '../../../kv/actors/opened-state.ts';
 import { define } from '../../../kv/actors/options.ts';
 import { ClassProfile } from '../../../kv/actors/profile.ts';
-import { Actor, actors, type ActorClass, type Actors } from '../../../kv/index.ts';
+import { Actor, actors } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { termToText } from '../../../runtime/internal.ts';
 import { errorWith } from '../../kit/errors.ts';
-import { sleep } from '../coordination/singletons/kit.ts';
+import { having, simulateDeploys } from './deploys.ts';
 import { keysUpTo, TYPE } from './kit.ts';
-
-type Deploy = <A extends Actor>(Class: ActorClass<A>) => Promise<Actors<A>>;
-
-/** Runs the test on one node. `deploy` lets all actors fall asleep, and replaces their class. */
-function simulateDeploys(body: (deploy: Deploy) => Promise<void>): Promise<void> {
-  const deploy: Deploy = async (Class) => (await sleep(1000), actors(TYPE, Class, { idleMs: 200 }));
-  return simulate({ nodes: 1 }, ({ nodes: [n1] }) => n1.run(() => body(deploy)));
-}
-
-/** A class with this initial state. */
-function having(initial: () => Record<string, unknown>) {
-  return class extends Actor {
-    state = initial();
-
-    read(): unknown {
-      return this.state;
-    }
-
-    assign(fields: object): void {
-      Object.assign(this.state, fields);
-    }
-
-    remove(name: string): void {
-      delete this.state[name];
-    }
-  };
-}
 
 test('added fields have their initial values at any depth, for calls and for a watch', () =>
   simulateDeploys(async (deploy) => {
@@ -66,87 +39,6 @@ test('an added field with a random value keeps the value that a read has shown',
     const shown = await (await deploy(Newer)).get('a').read();
     assert.deepEqual(await (await deploy(Newer)).get('a').read(), shown);
   }));
-
-class Cart extends Actor {
-  state = { items: [] as string[], count: 7, log: ['new'], format: 2 };
-
-  count(): number {
-    return this.state.count;
-  }
-}
-
-function countItems(state: Cart['state']): void {
-  state.count ??= state.items.length;
-}
-
-/** Each class has an `onActivate` that runs on a cart with two items and no other fields. */
-const HOOKS: Record<string, readonly [ActorClass<Cart>, count: number]> = {
-  computes: [
-    class extends Cart {
-      onActivate(): void {
-        this.state.count ??= this.state.items.length;
-      }
-    },
-    2,
-  ],
-  'computes in a private method': [
-    class extends Cart {
-      onActivate(): void {
-        this.#count();
-      }
-      #count(): void {
-        if (this.state.count === undefined) this.state.count = this.state.items.length;
-      }
-    },
-    2,
-  ],
-  'computes in a function': [
-    class extends Cart {
-      onActivate(): void {
-        countItems(this.state);
-      }
-    },
-    2,
-  ],
-  'compares and sets': [
-    class extends Cart {
-      onActivate(): void {
-        if (this.state.format === 2) return;
-        this.state.format = 2;
-        this.state.count += 100;
-      }
-    },
-    107,
-  ],
-  'adds to': [
-    class extends Cart {
-      onActivate(): void {
-        this.state.count = this.state.count + this.state.log.push('active');
-      }
-    },
-    9,
-  ],
-  'uses, in a private method,': [
-    class extends Cart {
-      onActivate(): void {
-        this.#wait();
-      }
-      #wait(): void {
-        this.after('later', 1000 * this.state.count, 'count');
-      }
-    },
-    7,
-  ],
-};
-
-for (const [what, [Class, count]] of Object.entries(HOOKS))
-  test(`onActivate ${what} an added field`, () =>
-    simulateDeploys(async (deploy) => {
-      await (await deploy(having(() => ({ items: [] })))).get('a').assign({ items: ['tea', 'milk'] });
-      const carts = await deploy(Class);
-      if (what === 'computes') assert.equal((await carts.watch('a').next()).value?.count, count);
-      assert.equal(await carts.get('a').count(), count);
-    }));
 
 class Wallet extends Actor {
   state = { euros: 0 };
@@ -235,7 +127,7 @@ test('a read stores no migration because of a time in the initial state that the
 test('a record of format 1 gets added fields, but no entry with content that the actor may have deleted', () => {
   const Class = having(() => ({ limit: 10, stats: { visits: 0, points: 0 }, free: { a1: true, a2: true } }));
   const profile = new ClassProfile(define(TYPE, Class, {}));
-  const opened = new OpenedState(profile, 'a', profile.constructState('a'));
+  const opened = new OpenedState(profile, 'a', profile.constructIdle('a')['state']);
   const state = opened.read({ state: termToText({ stats: { visits: 3 }, free: { a2: true } }) });
   opened.complete(state);
   assert.deepEqual(state, { limit: 10, stats: { visits: 3, points: 0 }, free: { a2: true } });
@@ -273,6 +165,6 @@ test('a class whose version and migrations do not match is refused', () => {
   class Behind extends VersionedWallet {
     static override stateVersion = 1;
   }
-  assert.throws(() => actors(TYPE, Gap), errorWith('invalid_value', { path: 'Gap.migrations[3]' }));
-  assert.throws(() => actors(TYPE, Behind), errorWith('invalid_value', { path: 'Behind.stateVersion' }));
+  assert.throws(() => actors(TYPE, Gap), errorWith('invalid_value', { path: `${Gap.name}.migrations[3]` }));
+  assert.throws(() => actors(TYPE, Behind), errorWith('invalid_value', { path: `${Behind.name}.stateVersion` }));
 });

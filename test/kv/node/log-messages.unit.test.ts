@@ -237,7 +237,15 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   singleton_class_unregistered: [{ classId: 'Room' }],
   locks_in_use: [{ locks: 1, names: ['lock "import"'] }],
   actor_late_change: [false, true].map((isKept) => ({ actor: 'cart("anna")', isKept })),
-  actor_message_failed: [{ call: 'cart("anna").add', id: '5f3a', retryMs: 1000, detail: 'no stock' }],
+  actor_message_failed: [
+    {
+      call: 'cart("anna").add',
+      id: '5f3a',
+      retryMs: 1000,
+      detail: 'no stock',
+      stack: ['at Order.pack (order.ts:7:11)'],
+    },
+  ],
   actor_message_waits: [{ call: 'cart("anna").add', id: '5f3a', detail: 'no method' }],
   actor_message_parked: [true, false].map((isBlocking) => ({
     call: 'cart("anna").add',
@@ -245,10 +253,19 @@ const COORDINATION: Samples<CoordinationLogFields> = {
     attempts: 10,
     isBlocking,
     detail: 'no stock',
+    stack: ['at Order.pack (order.ts:7:11)'],
   })),
   actor_stuck: [{ call: 'cart("anna").add', limitMs: 300_000 }],
   actor_repaired: [{ actor: 'cart("anna")', action: 'destroy', by: 'admin@ops' }],
-  actor_timer_failed: [{ call: 'cart("anna").clear', timer: 'abandon', retryMs: 1000, detail: 'no stock' }],
+  actor_timer_failed: [
+    {
+      call: 'cart("anna").clear',
+      timer: 'abandon',
+      retryMs: 1000,
+      detail: 'no stock',
+      stack: ['at Order.pack (order.ts:7:11)'],
+    },
+  ],
   cron_job_stuck: [{ ...schedule, ...since, tick, runner: 'n2@db2' }],
   cron_run_died: [{ ...schedule, tick, runner: 'n2@db2' }],
   cron_ticks_missed: [tick, null].map((last) => ({ ...schedule, first: tick, last })),
