@@ -145,7 +145,7 @@ export abstract class Actor {
    */
   protected send<Args extends [actors: Receivers, key: string]>(...args: Args): MessagesTo<Args[0]>;
   /** Like the form without options. */
-  // oxlint-disable-next-line typescript/unified-signatures -- With two generic overloads, a subclass can have any method `send`.
+  // oxlint-disable-next-line typescript/unified-signatures -- Two overloads let a subclass have its own `send`.
   protected send<Args extends [actors: Receivers, key: string, options: ActorMessageOptions]>(
     ...args: Args
   ): MessagesTo<Args[0]>;

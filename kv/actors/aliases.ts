@@ -35,7 +35,9 @@ export class Aliases {
       if (path === undefined) continue;
       Object.defineProperty(actor, name, {
         get: () => path.reduce(childOf, actor.state),
-        set: (other: unknown) => void Object.defineProperty(actor, name, { value: other, writable: true }),
+        set: (other: unknown) => {
+          Object.defineProperty(actor, name, { value: other, writable: true });
+        },
       });
     }
   }

@@ -10,7 +10,7 @@ class Mailer extends Actor {
     throw new Error('bounced');
   }
 
-  hang(): Promise<void> {
+  async hang(): Promise<void> {
     onStart();
     return new Promise(() => undefined);
   }
