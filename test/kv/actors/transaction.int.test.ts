@@ -1,8 +1,8 @@
 /** Messages that commit with the application's own transaction, on a real Postgres server. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { actors, kv, type Actors } from '../../../kv/index.ts';
-import { PostgresServer, skipWithoutPostgres } from '../../kit/postgres.ts';
+import { actors, kv, type Actors, type SqlRunner } from '../../../kv/index.ts';
+import { PostgresServer, skipWithoutPostgres, urlAt } from '../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { startInstances, type Instance } from '../node/instances/store.ts';
@@ -11,6 +11,7 @@ import pg from 'pg';
 
 const skip = skipWithoutPostgres();
 const server = skip === false ? await PostgresServer.start(WHOLE_FILE) : (null as never);
+const poolerUrl = skip === false ? urlAt(await server.startPooler()) : '';
 
 async function connect(t: TestContext, url = server.url): Promise<pg.Client> {
   const client = new pg.Client(url);
@@ -71,13 +72,134 @@ test('an open transaction holds up nothing, and its message arrives however late
   }),
 );
 
-test('the first send of a node precedes a ROLLBACK that does not wait for it', { skip }, (t) =>
+const refusal = (condition: string) => (error: { code: string; outcome: string; details: { condition: string } }) => {
+  assert.deepEqual([error.code, error.outcome, error.details.condition], ['invalid_value', 'not-applied', condition]);
+  return true;
+};
+const NOT_RUN = refusal('actor_transaction_not_run');
+const NOT_OPEN = refusal('actor_transaction_not_open');
+
+/** Messages of one sender arrive in order, so an earlier message that was stored would precede this one. */
+async function assertNothingElse(journals: Actors<Journal>, before: readonly unknown[] = []): Promise<void> {
+  await journals.send('a').note('last');
+  await assertNoted(journals, [...before, 'last']);
+}
+
+test('a function that returns no result of the database is refused, and stores nothing', { skip }, (t) =>
   onInstance(t, async (journals) => {
     const client = await connect(t);
+    const unawaited: Promise<unknown>[] = [];
+    const functions: ((sql: string, values: string[]) => unknown)[] = [
+      () => undefined,
+      () => Promise.resolve({ rows: [], rowCount: 1 }),
+      (sql, values) => Promise.resolve({ sql, values }),
+      (sql, values) => void unawaited.push(client.query(sql, values)),
+      async (sql, values) => void (await client.query(sql, values)),
+    ];
+    for (const transaction of functions) {
+      await client.query('BEGIN');
+      await assert.rejects(journals.send('a', { transaction: transaction as SqlRunner }).note('refused'), NOT_RUN);
+      await Promise.all(unawaited);
+      assert.equal((await client.query('COMMIT')).command, 'COMMIT');
+    }
+    await assertNothingElse(journals);
+  }),
+);
+
+test('a function may return the rows, the first row or the number of rows', { skip }, (t) =>
+  onInstance(t, async (journals) => {
+    const client = await connect(t);
+    const parts = [
+      ({ rows }: pg.QueryResult): unknown => rows,
+      ({ rows }: pg.QueryResult): unknown => rows[0],
+      ({ rowCount }: pg.QueryResult): unknown => rowCount,
+    ];
+    for (const [i, part] of parts.entries()) {
+      const sender = journals.send('a', { transaction: (sql, values) => client.query(sql, values).then(part) });
+      await assert.rejects(sender.note('outside'), NOT_OPEN);
+      await client.query('BEGIN');
+      await sender.note(i);
+      await client.query('COMMIT');
+    }
+    await assertNothingElse(journals, [0, 1, 2]);
+  }),
+);
+
+for (const route of ['directly', 'through a pooler'])
+  test(`a send outside a transaction is refused, and stores nothing (${route})`, { skip }, (t) =>
+    onInstance(t, async (journals) => {
+      const url = route === 'directly' ? server.url : poolerUrl;
+      const [client, pool] = [await connect(t, url), new pg.Pool({ connectionString: url, max: 1 })];
+      t.after(() => pool.end());
+      const sender = journals.send('a', { transaction: client });
+      await assert.rejects(sender.note('before BEGIN'), NOT_OPEN);
+      await client.query('BEGIN');
+      await sender.note('inside');
+      const onPool = journals.send('a', { transaction: (sql, values) => pool.query(sql, values) });
+      await assert.rejects(onPool.note('on the pool'), NOT_OPEN);
+      await client.query('COMMIT');
+      await assert.rejects(sender.note('after COMMIT'), NOT_OPEN);
+      await assertNothingElse(journals, ['inside']);
+    }),
+  );
+
+for (const end of ['COMMIT', 'ROLLBACK', 'ROLLBACK AND CHAIN', 'ROLLBACK TO before'])
+  test(`a send that is overtaken by ${end} is refused, and stores nothing`, { skip }, (t) =>
+    onInstance(t, async (journals) => {
+      const client = await connect(t);
+      await client.query('BEGIN; SAVEPOINT before');
+      const sent = journals.send('a', { transaction: client }).note('overtaken');
+      await Promise.all([assert.rejects(sent, NOT_OPEN), client.query(end)]);
+      await client.query('COMMIT');
+      await assertNothingElse(journals);
+    }),
+  );
+
+test('concurrent sends keep their order, and a savepoint rolls back only its own messages', { skip }, (t) =>
+  onInstance(t, async (journals) => {
+    const client = await connect(t);
+    const [sender, items] = [journals.send('a', { transaction: client }), keysUpTo(20)];
     await client.query('BEGIN');
-    await Promise.all([journals.send('a', { transaction: client }).note('rolled back'), client.query('ROLLBACK')]);
-    await journals.send('a').note('kept');
-    await assertNoted(journals, ['kept']);
+    await Promise.all(items.map((item) => sender.note(item)));
+    await client.query('SAVEPOINT inner_part');
+    await sender.note('rolled back');
+    await client.query('ROLLBACK TO inner_part');
+    await sender.note('released');
+    await client.query('RELEASE inner_part; COMMIT');
+    await assertNothingElse(journals, [...items, 'released']);
+  }),
+);
+
+test('a send in an aborted or read-only transaction rejects, even if its function hides the error', { skip }, (t) =>
+  onInstance(t, async (journals) => {
+    const client = await connect(t);
+    const hiding: SqlRunner = (sql, values) => client.query(sql, values).catch(() => null);
+    for (const [begin, code] of [
+      ['BEGIN; SELECT 1 / 0', '25P02'],
+      ['BEGIN READ ONLY', '25006'],
+    ] as const)
+      for (const transaction of [client, hiding]) {
+        await client.query(begin).catch(() => null);
+        const sent = journals.send('a', { transaction }).note('lost');
+        await assert.rejects(sent, { code: transaction === client ? code : 'invalid_value' });
+        await client.query('COMMIT');
+      }
+    await assertNothingElse(journals);
+  }),
+);
+
+test('the rights that the guide lists are enough for a send', { skip }, (t) =>
+  onInstance(t, async (journals) => {
+    const client = await connect(t);
+    const [{ schema }] = (await server.query(
+      "SELECT schemaname AS schema FROM pg_tables WHERE tablename = 'quorate_values'",
+    )) as [{ schema: string }];
+    await client.query(`CREATE ROLE sender; GRANT USAGE ON SCHEMA ${schema} TO sender;
+      GRANT INSERT ON ${schema}.quorate_values TO sender; GRANT SELECT ON ${schema}.quorate_namespaces TO sender`);
+    await client.query('BEGIN; SET LOCAL ROLE sender');
+    await journals.send('a', { transaction: client }).note('granted');
+    await client.query('COMMIT');
+    await assertNothingElse(journals, ['granted']);
   }),
 );
 
