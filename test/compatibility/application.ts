@@ -79,11 +79,14 @@ export async function writeKeys({ kv, PaxosKV }: Package): Promise<void> {
 
 /** Writes the rest of the data. One lock and the leadership are still held when it resolves. */
 export async function writeRest(quorate: Package): Promise<Tokens> {
-  const { cron, kv, leader, once, withLock } = quorate;
+  const { Cluster, cron, kv, leader, once, withLock } = quorate;
   const { accounts } = startApplication(quorate);
   await kv.set('overwritten', 'new');
   await kv.delete('deleted');
-  await kv.set('expiring', 'for an hour', { ttlMs: 60 * MINUTE_MS });
+  // Postgres and Redis count a TTL on their own clocks, so a short one would end an hour after the real recording.
+  if ((await Cluster.status()).backend === undefined)
+    await kv.set('expiring', 'for an hour', { ttlMs: 60 * MINUTE_MS });
+  await kv.set('lasting', 'for a century', { ttlMs: 36_500 * 24 * 60 * MINUTE_MS });
   await once('migration', () => ({ rows: 42 }));
   await accounts.get('anna').deposit(100);
   await accounts.get('anna', { idempotencyKey: 'order-1' }).deposit(20);

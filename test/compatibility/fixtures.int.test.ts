@@ -1,7 +1,7 @@
 /** Opens the stores that each release has written, with the current code and real servers. See CONTRIBUTING.md. */
 import assert from 'node:assert/strict';
-import { chmodSync, cpSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import * as quorate from '../../kv/index.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
@@ -13,7 +13,9 @@ import { skipWithoutRedis, urlsOf } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 import { MINUTE_MS, OPTIONS, RECORDED_AT, startApplication, VALUE, voterOptions, type Tokens } from './application.ts';
+import { assertJournalsContinue, assertJournalsOpen } from './check-journals.ts';
 import { setClock, WITH_CLOCK } from './clock-program.ts';
+import { LONG_KEY, startJournals, type Journals } from './journals.ts';
 import { loadRedisFiles } from './redis-files.ts';
 
 const { cron, kv, leader, once, PaxosKV, startQuorate, withLock } = quorate;
@@ -34,10 +36,10 @@ async function runAt(minutes: number, nodes: Nodes, fn: () => Promise<void>): Pr
   }
 }
 
-async function assertKeys(): Promise<void> {
+async function assertKeys(mode: string): Promise<void> {
   const keys = ['plain', 'overwritten', 'deleted', 'expiring', 'fenced'];
   // Postgres and Redis expire keys by their own clocks, which the test cannot set back.
-  const expiring = (await quorate.Cluster.status()).backend === undefined ? 'for an hour' : null;
+  const expiring = mode === 'postgres' || mode === 'redis' ? null : 'for an hour';
   assert.deepEqual(await Promise.all(keys.map((key) => kv.get(key))), [VALUE, 'new', null, expiring, 9]);
   assert.equal(await kv.get('plain', { bucket: 'jobs' }), 'in the second bucket');
   const put = await PaxosKV.put(['write-once', 1], 'second');
@@ -77,8 +79,10 @@ function untilReminded(minutes: number): Promise<void> {
 
 /** The second start shows that what the first one has migrated can be opened too. */
 async function assertWhole(fixture: string, nodes: Nodes): Promise<void> {
+  // The recording of 0.1.0 had no journals and no long TTL.
+  const isComplete = !fixture.startsWith(join(FIXTURES, '0.1.0'));
   await runAt(10, nodes, async () => {
-    await assertKeys();
+    await assertKeys(basename(fixture));
     await assertSchedules(['done']);
     const { accounts, runs } = startApplication(quorate);
     await assertTokensContinue(JSON.parse(readFileSync(join(fixture, 'tokens.json'), 'utf8')) as Tokens);
@@ -86,6 +90,9 @@ async function assertWhole(fixture: string, nodes: Nodes): Promise<void> {
     assert.equal(await accounts.get('anna', { idempotencyKey: 'order-1' }).deposit(20), 120);
     assert.deepEqual(await accounts.get('anna').read(), ANNA);
     assert.deepEqual([await kv.get(['reminded', 60]), runs], [null, []]);
+    if (!isComplete) return;
+    assert.equal(await kv.get('lasting'), 'for a century');
+    await assertJournalsOpen();
   });
   await runAt(120, nodes, async () => {
     const { accounts, runs } = startApplication(quorate);
@@ -95,6 +102,7 @@ async function assertWhole(fixture: string, nodes: Nodes): Promise<void> {
     await until(async () => (await kv.get('expiring')) === null, 'the voters to agree that the TTL has passed');
     assert.deepEqual([await kv.get('plain'), runs], [VALUE, ['report']]);
     assert.equal(await accounts.get('anna').deposit(1), 124);
+    if (isComplete) await assertJournalsContinue();
   });
 }
 
@@ -127,15 +135,16 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
   test(`the data directories of three voters open whole (${version})`, async () =>
     assertWhole(paxos, voterOptions(copyData(paxos), await freePort())));
 
-  test(`a backup is restored whole (${version})`, async (t) => {
-    const dataDir = temporaryDirectory();
-    await runAt(10, [{ local: true, dataDir }], async () => {
-      const args = [...WITH_CLOCK, COMMAND, 'restore', join(local, 'backup.jsonl'), '--data-dir', dataDir];
-      const restore = startProgram(t, process.execPath, args);
-      assert.equal(await restore.ended(), 0, restore.output());
+  for (const mode of ['local', 'postgres'].filter((one) => existsSync(join(fixtureOf(one), 'backup.jsonl'))))
+    test(`a backup is restored whole (${version}, ${mode} mode)`, async (t) => {
+      const dataDir = temporaryDirectory();
+      await runAt(10, [{ local: true, dataDir }], async () => {
+        const args = [...WITH_CLOCK, COMMAND, 'restore', join(fixtureOf(mode), 'backup.jsonl'), '--data-dir', dataDir];
+        const restore = startProgram(t, process.execPath, args);
+        assert.equal(await restore.ended(), 0, restore.output());
+      });
+      await assertWhole(fixtureOf(mode), [{ local: true, dataDir }]);
     });
-    await assertWhole(local, [{ local: true, dataDir }]);
-  });
 
   test(`a Postgres dump opens whole (${version})`, { skip: skipWithoutPostgres() }, async (t) =>
     assertWhole(postgres, [{ postgres: (await loadDump(t, postgres)).url }]),
@@ -144,15 +153,29 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
   test(`the files of three Redis servers open whole (${version})`, { skip: skipWithoutRedis() }, async (t) =>
     assertWhole(redis, [{ redis: urlsOf(await loadRedisFiles(t, redis)) }]),
   );
-
-  test(`negative control: a lost key or a lost pause fails the check (${version})`, async () => {
-    for (const damage of [() => kv.delete('plain', { bucket: 'jobs' }), () => cron.resume('paused')]) {
-      const nodes = [{ local: true, dataDir: copyData(local) }];
-      await runAt(10, nodes, async () => void (await damage()));
-      await assert.rejects(assertWhole(local, nodes), { code: 'ERR_ASSERTION' });
-    }
-  });
 }
+
+test('negative control: a lost key or a lost pause fails the check', async () => {
+  const local = join(FIXTURES, '0.1.0', 'local');
+  for (const damage of [() => kv.delete('plain', { bucket: 'jobs' }), () => cron.resume('paused')]) {
+    const nodes = [{ local: true, dataDir: copyData(local) }];
+    await runAt(10, nodes, async () => void (await damage()));
+    await assert.rejects(assertWhole(local, nodes), { code: 'ERR_ASSERTION' });
+  }
+});
+
+test('negative control: a lost row, a repeated message or an uncommitted message fails the check', async () => {
+  const damages: [damage: (types: Journals) => Promise<unknown>, finding: RegExp][] = [
+    [({ journals }) => journals.get(LONG_KEY).edit(10, 61), /row 61/],
+    [({ journals }) => journals.get('half-taken').note('taken'), /half-taken/],
+    [({ inboxes }) => inboxes.get('half-uncommitted').note('never'), /half-uncommitted/],
+  ];
+  for (const [damage, message] of damages)
+    await runAt(10, [{ local: true, dataDir: copyData(join(FIXTURES, '0.2.0', 'local')) }], async () => {
+      await damage(startJournals(quorate));
+      await assert.rejects(assertJournalsOpen(), { code: 'ERR_ASSERTION', message });
+    });
+});
 
 test('only a start that is not refused locks 0.1.0 out of Redis', { skip: skipWithoutRedis() }, async (t) => {
   const servers = await loadRedisFiles(t, join(FIXTURES, '0.1.0', 'redis'));
@@ -166,6 +189,6 @@ test('only a start that is not refused locks 0.1.0 out of Redis', { skip: skipWi
     code: 'redis_settings',
   });
   assert.deepEqual(await readFields(), before);
-  await runAt(10, [{ redis }], assertKeys);
+  await runAt(10, [{ redis }], () => assertKeys('redis'));
   for (const fields of await readFields()) assert.deepEqual(fields, [null, 'Upgrade quorate']);
 });

@@ -1,6 +1,7 @@
 /**
  * `npm run fixtures -- DIRECTORY` records fixtures/<version>/ with the release that is installed in that directory,
- * together with `pg` and a Redis client. Each store is copied after its instances were killed.
+ * together with `pg` and a Redis client. Each store is copied after its instances were killed. A second argument
+ * replaces the version, because the package of 0.2.0 calls itself 0.1.0.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -24,7 +25,7 @@ const { version, bin } = JSON.parse(readFileSync(join(installed, 'package.json')
   version: string;
   bin: { quorate: string };
 };
-const fixtures = join(repositoryRoot, 'test', 'compatibility', 'fixtures', version);
+const fixtures = join(repositoryRoot, 'test', 'compatibility', 'fixtures', process.argv[3] ?? version);
 // This fails if the version has fixtures, because they must never change.
 mkdirSync(fixtures);
 
@@ -51,16 +52,14 @@ function copy(source: string, target: string): void {
   cpSync(source, join(fixtures, target), { recursive: true, filter });
 }
 
+function backUp(mode: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): void {
+  const command = [join(installed, bin.quorate), 'backup', join(fixtures, mode, 'backup.jsonl'), ...args];
+  execFileSync(process.execPath, [...WITH_CLOCK, ...command], { cwd: application, env: { ...process.env, ...env } });
+}
+
 test('local mode and a backup', async (t) => {
   const dataDir = temporaryDirectory();
-  const backUp = [
-    join(installed, bin.quorate),
-    'backup',
-    join(fixtures, 'local', 'backup.jsonl'),
-    '--data-dir',
-    dataDir,
-  ];
-  await write(t, 'local', [{ local: true, dataDir }], () => execFileSync(process.execPath, [...WITH_CLOCK, ...backUp]));
+  await write(t, 'local', [{ local: true, dataDir }], () => backUp('local', ['--data-dir', dataDir]));
   copy(dataDir, 'local/data');
 });
 
@@ -70,9 +69,9 @@ test('Paxos mode', async (t) => {
   copy(dataDir, 'paxos/data');
 });
 
-test('Postgres mode', async (t) => {
+test('Postgres mode and a backup', async (t) => {
   const { url } = await PostgresServer.start(t);
-  await write(t, 'postgres', [{ postgres: url }]);
+  await write(t, 'postgres', [{ postgres: url }], () => backUp('postgres', [], { QUORATE_POSTGRES: url }));
   const dump = execFileSync(join(findPrograms() ?? '', 'pg_dump'), ['--inserts', '--no-owner', url]);
   // Only psql understands the lines that start with a backslash.
   writeFileSync(join(fixtures, 'postgres', 'dump.sql'), String(dump).replace(/^(\\|--).*\n+/gm, ''));
