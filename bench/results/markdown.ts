@@ -1,7 +1,7 @@
-/** Generates the text of RESULTS.md and the performance table of the README. */
+/** Generates the text of RESULTS.md and the performance tables of the README. */
 import { formatFooter, type Report } from '../report.ts';
 import { matrixLosses, readMatrix } from './matrix.ts';
-import { COLUMNS, describePeer, readOurs, readRows, round, type Column, type RowResult } from './rows.ts';
+import { COLUMNS, describePeer, readFigure, readOurs, readRows, round, type Column, type RowResult } from './rows.ts';
 
 export interface Results extends Report {
   readonly date: string;
@@ -29,9 +29,10 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 
 - A write stores a short value under a new key. quorate uses \`kv.set\`, which takes two round trips for a new key.
 - A read fetches one of 1,000 keys. Reads from quorate and etcd are linearizable.
-- A lock row acquires and releases a free lock. With the same key, each caller repeats its own key, so the lock
-  [stays with its node](../docs/guides/locks.md#order-of-waiters) and most cycles need no write. With a new key, every cycle writes twice.
-- The durable actor is one counter on another node, and every call increments it. Postgres runs \`UPDATE ... RETURNING\` on one row.
+- A lock row acquires and releases a free lock. With one key per caller, no caller ever waits, the lock
+  [stays with its node](../docs/guides/locks.md#order-of-waiters), and most cycles need no write. With a new key, every cycle writes twice.
+- The one actor is a counter on another node. Postgres runs \`UPDATE ... RETURNING\` on one row. This is the best case for
+  an actor, because one write commits many calls. The second table has the usual case of many actors.
 - A call is a \`GenServer.call\` from one of 100 callers. Calls do not touch the disk in either system.
 
 ## Limits of this comparison
@@ -53,21 +54,21 @@ All systems store their data in the temporary directory. If that directory is in
 const MATRIX_METHOD = `A cell has the rate of 64 callers, which are spread over three instances, and the p50 latency of a single caller.
 Each rate is measured for one second, after two seconds of warm-up.
 Redis mode uses three servers with \`appendfsync always\`.
-Plain Postgres is a prepared upsert, or an advisory lock, which is not durable.
+An increment is a \`kv.update\`. Plain Postgres is a prepared upsert, or an advisory lock, which is not durable.
 
-These calls can be more than five times slower than on own keys:
+These calls can be more than five times slower than with one key per caller:
 
 - **100 KB values** are limited by copying and syncing bytes.
 - **A lock with a new key** takes two writes, while a lock that stays takes almost none.
-- **A lock with one key** has one holder at a time, and each hand-over between instances takes a write and a notice.
+- **A lock with one key for all** has one holder at a time, and each hand-over between instances takes a write and a notice.
 - **\`kv.set\` of one key** takes a write for each call, one after another, and the instances compete for the key. Only \`kv.update\` is combined.`;
 
 export function formatResults(results: Results): string {
   const rows = readRows(results);
   const { beside } = results;
-  const others = beside === undefined ? [] : [[`On Node ${beside.node}`, ...readOurs(beside)]];
+  const others = beside === undefined ? [] : [[`quorate, Node ${beside.node}`, ...readOurs(beside)]];
   const table = formatTable([
-    ['Operation', 'quorate', ...others.map(([title = '']) => title), ...COLUMNS, 'Floor'],
+    ['Operation', `quorate, Node ${results.node}`, ...others.map(([title = '']) => title), ...COLUMNS, 'Floor'],
     ...rows.map((row, i) => [
       row.label,
       `**${row.ours}**`,
@@ -81,7 +82,8 @@ export function formatResults(results: Results): string {
 
 ${table}
 
-Latencies are measured with one caller. Writes and locks are synced to disk before the reply, except in the column "Not durable".
+All callers run in one of three instances in Paxos mode. Latencies are measured with one caller.
+Writes and locks are synced to disk before the reply, except in the column "Not durable".
 
 ![Speed of quorate relative to each of the other systems](results.svg)
 
@@ -94,6 +96,8 @@ ${formatTable(readMatrix(results))}
 
 ${MATRIX_METHOD}
 
+${compareTables(results)}
+
 ## Where quorate loses
 
 ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
@@ -101,22 +105,44 @@ ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
 ${METHOD}`;
 }
 
-/** Replaces the table in the section "Performance" with the rows that have a Postgres figure. */
+/** The two tables have different figures for the same call, and those of locks with new keys are far apart. */
+function compareTables(results: Results): string {
+  const first = readFigure(results, 'locks/new', 'quorate', 'rate@64').value;
+  const second = readFigure(results, 'matrix/calls', 'peers', 'rate@lock, new keys').value;
+  return `The two tables load Paxos mode differently, so their rates differ. For a lock with a new key, the first table has ${first} and
+this one has ${second}. In the first table, one instance makes all calls, and the rate is that of two seconds after five seconds
+of load. Here, three instances share the calls, and the burst is shorter. The run does not show how much each difference
+contributes, so plan with the lower figure.`;
+}
+
+const README_CALLS = ['get, own keys', 'update, one key', 'lock, own keys', 'lock, one key', 'actor, warm'] as const;
+const README_ROWS = ['Write, 64 callers', 'Write, p50 latency', 'Lock, new key each time, 64 callers'];
+
+/** Replaces the two tables in the section "Performance". Their headers name the versions of Node.js. */
 export function updateReadme(readme: string, results: Results): string {
-  const rows = readRows(results).filter((row) => formatCell(row, 'Postgres') !== '');
-  const table = formatTable([
-    ['Operation', 'quorate', 'etcd', 'Postgres', 'Redis, Redlock'],
-    ...rows.map((row) => [
-      row.label,
-      row.ours,
-      formatCell(row, 'etcd'),
-      formatCell(row, 'Postgres'),
-      formatCell(row, 'Redis') + formatCell(row, 'Redlock'),
-    ]),
+  const nodeOf = ({ node }: Report): string => `Node.js ${/\d+/.exec(node)?.[0]}`;
+  const [[, ...modes] = [], ...calls] = readMatrix(results, README_CALLS, ['peers', 'Postgres']);
+  const reports = results.beside === undefined ? [results] : [results, results.beside];
+  const ours = reports.map(readOurs);
+  const compared = readRows(results).map((row, i) => [
+    row.label,
+    ...ours.map((column) => column[i] ?? ''),
+    formatCell(row, 'etcd'),
+    formatCell(row, 'Postgres'),
+    formatCell(row, 'Redis') + formatCell(row, 'Redlock'),
   ]);
-  const pattern = /(?<=^## Performance\n[^|#]*)(?:^\|.*\n)+/m;
-  if (!pattern.test(readme)) throw new Error('The README has no table in the section "Performance".');
-  return readme.replace(pattern, `${table}\n`);
+  const tables = [
+    [[`On ${nodeOf(results)}`, ...modes], ...calls],
+    [
+      ['Operation', ...reports.map((report) => `quorate, ${nodeOf(report)}`), 'etcd', 'Postgres', 'Redis, Redlock'],
+      ...compared.filter(([label = '']) => README_ROWS.includes(label)),
+    ],
+  ];
+  const updated = readme.replace(/^## Performance\n[^]*?(?=^## )/m, (section) =>
+    section.replace(/(?:^\|.*\n)+/gm, () => `${formatTable(tables.shift() ?? [])}\n`),
+  );
+  if (tables.length > 0) throw new Error('The README must have two tables in the section "Performance".');
+  return updated;
 }
 
 function formatCell({ peers }: RowResult, column: Column): string {

@@ -2,21 +2,45 @@
 import type { BenchCase } from '../case.ts';
 import { selectVariants } from '../cases/index.ts';
 import { MODES, PLAIN } from '../cases/matrix.bench.ts';
-import { WORKLOAD_NAMES } from '../load/workloads.ts';
+import { WORKLOAD_NAMES, type WorkloadName } from '../load/workloads.ts';
 import type { Report } from '../report.ts';
 import { findFigure, readFigure, round } from './rows.ts';
 
 const CASE = 'matrix/calls';
 
+const LABELS: Readonly<Record<WorkloadName, string>> = {
+  'get, own keys': 'Read, one key per caller',
+  'get, 100 KB': 'Read of 100 KB, one key per caller',
+  'set, own keys': 'Write, one key per caller',
+  'set, new keys': 'Write, new key each time',
+  'set, one key': 'Write, one key for all',
+  'set, 100 KB': 'Write of 100 KB, one key per caller',
+  'update, own keys': 'Increment, one key per caller',
+  'update, new keys': 'Increment, new key each time',
+  'update, one key': 'Increment, one key for all',
+  'update, 100 KB': 'Update of 100 KB, one key per caller',
+  'lock, own keys': 'Lock, one key per caller',
+  'lock, new keys': 'Lock, new key each time',
+  'lock, one key': 'Lock, one key for all',
+  'actor, warm': 'Actor call, 1,000 actors',
+  'actor, new': 'Actor call, new actor each time',
+  'actor, one': 'Actor call, one actor for all',
+  'once, new keys': '`once`, new key each time',
+};
+
 export const matrixCase = (): BenchCase => selectVariants(CASE, [...MODES, PLAIN], 1);
 
 /** Returns the header and a row for each call. A cell has the rate of 64 callers and the latency of one. */
-export function readMatrix(report: Report): string[][] {
+export function readMatrix(
+  report: Report,
+  calls: readonly WorkloadName[] = WORKLOAD_NAMES,
+  modes: readonly (typeof MODES)[number][] = MODES,
+): string[][] {
   const cell = (variant: string, call: string): string =>
     ['rate', 'p50'].flatMap((kind) => findFigure(report, CASE, variant, `${kind}@${call}`)?.value ?? []).join(', ');
   return [
-    ['Call', ...MODES, PLAIN],
-    ...WORKLOAD_NAMES.map((call) => [call, ...[...MODES, PLAIN].map((variant) => cell(variant, call))]),
+    ['Call', ...modes.map((mode) => `${mode === 'peers' ? 'Paxos' : mode} mode`), PLAIN],
+    ...calls.map((call) => [LABELS[call], ...[...modes, PLAIN].map((variant) => cell(variant, call))]),
   ];
 }
 
@@ -25,6 +49,8 @@ export function matrixLosses(report: Report): string[] {
   return WORKLOAD_NAMES.flatMap((call) => {
     const plain = findFigure(report, CASE, PLAIN, `rate@${call}`)?.speed ?? 0;
     const factor = plain / readFigure(report, CASE, 'Postgres', `rate@${call}`).speed;
-    return factor < 1.05 ? [] : [`- **Postgres mode, ${call}:** ${PLAIN} is ${round(factor)} times as fast.`];
+    return factor < 1.05
+      ? []
+      : [`- **${LABELS[call]}, in Postgres mode:** ${PLAIN} is ${round(factor)} times as fast.`];
   });
 }

@@ -42,16 +42,16 @@ const ROWS: readonly Row[] = [
     { variant: 'redis, not durable', column: 'Not durable', name: 'Redis' },
   ]),
   ...atBothLevels('Read', 'kv/read', [ETCD, POSTGRES, REDIS]),
-  ...atBothLevels('Lock, same key', 'locks/cycles', [
+  ...atBothLevels('Lock, one key per caller', 'locks/cycles', [
     ETCD,
     POSTGRES,
     REDLOCK,
     { variant: 'redlock, not durable', column: 'Not durable', name: 'Redlock' },
     { variant: 'postgres, not durable', column: 'Not durable', name: 'advisory lock' },
   ]),
-  ...atBothLevels('Lock, new key', 'locks/new', [POSTGRES, REDLOCK], false),
+  ...atBothLevels('Lock, new key each time', 'locks/new', [POSTGRES, REDLOCK], false),
   {
-    label: 'Durable actor, 64 callers',
+    label: 'One actor, 64 callers',
     caseName: 'actors/hot',
     figure: 'rate',
     peers: [{ variant: 'Postgres row', column: 'Postgres' }],
