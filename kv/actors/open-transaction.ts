@@ -14,11 +14,11 @@ import { randomId } from '../random-id.ts';
 export const TRANSACTION_ERRORS = {
   actor_transaction_not_run: [
     'invalid_value',
-    '<operation>: options.transaction returned no result of its statement, so the message was not stored. Run the statement and return its result, as in (sql, values) => client.query(sql, values).',
+    '<operation>: options.transaction returned no result, so the message was not stored. It must run the statement and return the result of the query.',
   ],
   actor_transaction_not_open: [
     'invalid_value',
-    '<operation>: options.transaction is not in an open transaction, so the message was not stored. Use the transaction instead of the pool or the root client, and await the send before the commit.',
+    '<operation>: options.transaction is not in an open transaction, so nothing was stored. Use the transaction, not the pool, and await the send in it.',
   ],
 } as const;
 

@@ -69,7 +69,7 @@ export interface Connection {
   readonly close: () => Promise<void>;
 }
 
-/** Returns a TypeScript module that exports `connect(url)`. It contains the recipe unchanged, and again with the slip. */
+/** Returns a TypeScript module that exports `connect(url)`. It has the recipe unchanged, and with the slip. */
 export function programOf({ setup, close, slip }: Library, recipe: string): string {
   const imports = /^ *import .*\n/gm;
   const body = recipe.replace(imports, '');
