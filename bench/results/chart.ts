@@ -45,7 +45,7 @@ function drawBar(peer: PeerResult, y: number, scale: number): string[] {
   const isFaster = peer.speedup >= 1;
   const color = isFaster ? '#0969da' : '#bc4c00';
   return [
-    text(290, y + 13, describePeer(peer)),
+    text(302, y + 13, describePeer(peer)),
     `<rect x="${isFaster ? AXIS : AXIS - length}" y="${y + 2}" width="${length}" height="14" fill="${color}"/>`,
     isFaster
       ? text(AXIS + length + 6, y + 13, `${round(peer.speedup)}×`)
