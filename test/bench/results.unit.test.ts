@@ -39,8 +39,8 @@ test('a lower rate of a peer is a win, and a lower latency of a peer is listed a
 
 test('the matrix has each call in each mode, and another version of Node.js gets a column', () => {
   const page = formatResults({ ...results, beside: { ...results, node: 'v18.0.0' } });
-  assert.match(page, /^\| update, one key( \| 1,000\/s, 1 ms){5} \|$/m);
-  assert.match(page, /^\| Operation \| quorate \| On Node v18.0.0 \|/m);
+  assert.match(page, /^\| Increment, one key for all( \| 1,000\/s, 1 ms){5} \|$/m);
+  assert.match(page, /^\| Operation \| quorate, Node v20.0.0 \| quorate, Node v18.0.0 \|/m);
   assert.match(page, /^\| Write, 64 callers \| \*\*4,000\/s\*\* \| 4,000\/s \| 1,000\/s /m);
 });
 
@@ -49,13 +49,14 @@ test('the chart has a bar for every peer in every row', () => {
   assert.equal(drawChart(rows).match(/>4×</g)?.length, rows.flatMap(({ peers }) => peers).length);
 });
 
-test('only the performance table of the README is replaced', () => {
+test('only the performance tables of the README are replaced', () => {
   const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
   const updated = updateReadme(readme, results);
   const otherSections = (text: string): string[] =>
     text.split('\n## ').filter((part) => !part.startsWith('Performance'));
   assert.deepEqual(otherSections(updated), otherSections(readme));
   assert.match(updated, /^\| Write, 64 callers \| 4,000\/s \| 1,000\/s /m);
+  assert.match(updated, /^\| On Node.js 20 \|[^]*^\| Actor call, 1,000 actors( \| 1,000\/s, 1 ms){3} \|$/m);
 });
 
 test('a report that lacks a figure is refused', () => {

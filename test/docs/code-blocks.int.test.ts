@@ -34,8 +34,10 @@ const NOT_CODE = ['mermaid', 'text'];
 const TESTED_ELSEWHERE = ['docs/guides/locks.md sql', 'docs/guides/erlang-elixir.md elixir'];
 const isChecked = (path: string, language: string): boolean =>
   !NOT_CODE.includes(language) && !TESTED_ELSEWHERE.includes(`${path} ${language}`);
+/** The blocks under this heading need packages that only orm-recipes.int.test.ts installs. */
+const withoutRecipes = (text: string): string => text.replace(/^## Recipes for database libraries\n[^]*/m, '');
 const blocks = pages.flatMap(({ path, text }) =>
-  withSetup(findBlocks(text).filter(({ language }) => isChecked(path, language))).map((block) => ({
+  withSetup(findBlocks(withoutRecipes(text)).filter(({ language }) => isChecked(path, language))).map((block) => ({
     path,
     usesTsx: block.language === 'ts' && FIRST_PAGES.includes(path),
     ...block,

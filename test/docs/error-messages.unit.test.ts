@@ -5,6 +5,7 @@ import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { ACTOR_ERRORS } from '../../kv/actors/error-messages.ts';
+import { TRANSACTION_ERRORS } from '../../kv/actors/open-transaction.ts';
 import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
@@ -121,6 +122,7 @@ test('the messages of all errors match the snapshot', () => {
       POSTGRES_ERRORS,
       ADMIN_ERRORS,
       REDIS_ERRORS,
+      TRANSACTION_ERRORS,
     ]
       .map(renderAll)
       .join('\n\n'),
