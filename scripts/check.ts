@@ -8,9 +8,6 @@ import { describeSize } from './size.ts';
 
 const tool = (path: string, ...args: readonly string[]): readonly string[] => [join('node_modules', path), ...args];
 
-/** The tests of code that uses threads, sockets, files, timers and async context, which differ between versions. */
-const NODE_DEPENDENT = ['runtime/', 'supervisors/', 'conformance/', 'kv/node/', 'kv/smoke', 'kv/storage/', 'kv/tools/'];
-
 /** The arguments for Node of each step, with paths relative to the repository. The build has run before. */
 const STEPS: Readonly<Record<string, readonly string[]>> = {
   lint: tool('oxlint/bin/oxlint', '-c', 'scripts/oxlint.json', '--type-aware', '--deny-warnings', '.'),
@@ -20,7 +17,6 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   docs: ['docs/site/main.mjs'],
   unit: ['dist/test/run.js'],
   int: ['dist/test/run.js', '--tier', 'int'],
-  node24: ['dist/scripts/node24.js', 'dist/test/run.js', '--tier', 'unit', ...NODE_DEPENDENT],
 };
 const NAMES = Object.keys(STEPS);
 /** These steps have no deadlines. They run at the lowest priority, and use the CPU while the tests wait. */

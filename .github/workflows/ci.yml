@@ -15,7 +15,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 30
     container:
       # .ci/run installs Debian packages. Ubuntu provides Chromium only as a snap.
       image: node:20-bookworm

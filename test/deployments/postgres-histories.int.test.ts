@@ -13,7 +13,7 @@ import { kindOf } from '../faults/registers.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { PostgresServer, programsOfVersion, skipWithoutPostgres, urlAt } from '../kit/postgres.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
-import { isSoak, unlessSoak } from '../kit/soak.ts';
+import { isSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../faults/kv-program.js', import.meta.url));
@@ -119,10 +119,10 @@ const SLOW_FAULTS: readonly Fault[] = [
   },
 ];
 
-async function checkUnderFaults(t: TestContext, major: number, isPooled: boolean): Promise<void> {
-  const server = await PostgresServer.start(t, { programs: programsOfVersion(major) });
+async function checkUnderFaults(t: TestContext, major: number | undefined, isPooled: boolean): Promise<void> {
+  const server = await PostgresServer.start(t, major === undefined ? {} : { programs: programsOfVersion(major) });
   const [version] = await server.query<{ server_version: string }>('SHOW server_version');
-  assert.equal(parseInt(version?.server_version ?? ''), major);
+  if (major !== undefined) assert.equal(parseInt(version?.server_version ?? ''), major);
   const run = await startRun(t, server, isPooled ? await server.startPooler() : server.port);
   await run.untilWorking();
   for (const fault of isSoak ? Array.from({ length: 2 }, () => [...FAULTS, ...SLOW_FAULTS]).flat() : FAULTS) {
@@ -134,12 +134,12 @@ async function checkUnderFaults(t: TestContext, major: number, isPooled: boolean
 }
 
 describe('histories under kills, restarts and cut connections', { skip: skipWithoutPostgres() }, () => {
-  for (const major of [13, 18]) {
-    const skip = programsOfVersion(major) === undefined && `TESTS_POSTGRES_${major} does not name its programs`;
-    describe(`are linearizable on Postgres ${major}`, { skip, concurrency: true }, () => {
-      // The integration tier has time for one run on each version.
-      it('directly', { skip: major === 18 && unlessSoak }, (t) => checkUnderFaults(t, major, false));
-      it('through PgBouncer', { skip: major === 13 && unlessSoak }, (t) => checkUnderFaults(t, major, true));
+  for (const major of [undefined, 13, 18]) {
+    const isMissing = major !== undefined && programsOfVersion(major) === undefined;
+    const skip = isMissing && `runs in .ci/nightly, which sets TESTS_POSTGRES_${major}`;
+    describe(`are linearizable on Postgres ${major ?? 'as installed'}`, { skip, concurrency: true }, () => {
+      it('directly', (t) => checkUnderFaults(t, major, false));
+      it('through PgBouncer', (t) => checkUnderFaults(t, major, true));
     });
   }
 

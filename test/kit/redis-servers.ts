@@ -27,11 +27,11 @@ export function skipWithoutRedis(): string | false {
   return `there is no ${PROGRAM} on the path (with CI=true this is a failure)`;
 }
 
-/** Valkey is tested only where it is installed, because not every CI environment can install it. */
-export const VALKEY = 'valkey-server';
+/** The path of `valkey-server`. While the variable is set, a missing program fails the tests of Valkey. */
+export const VALKEY: string | undefined = process.env['TESTS_VALKEY'];
 
 export function skipWithoutValkey(): string | false {
-  return isInstalled(VALKEY) ? false : `there is no ${VALKEY} on the path`;
+  return VALKEY === undefined && 'runs in .ci/nightly, which sets TESTS_VALKEY';
 }
 
 function isInstalled(program: string): boolean {
