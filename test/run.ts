@@ -115,7 +115,7 @@ function runFiles(paths: readonly string[], concurrency: number, options: readon
     ...options,
     ...paths,
   ];
-  const env = forTests(join(directory, 'compiled'));
+  const env = { ...forTests(join(directory, 'compiled')), TESTS_CACHE: directory };
   const { status, signal, error } = spawnSync(process.execPath, args, { cwd: repositoryRoot, stdio: 'inherit', env });
   if (error !== undefined) throw error;
   if (signal !== null) console.error(`The test runner was terminated by ${signal}.`);
@@ -142,8 +142,9 @@ async function main({ words, nodeOptions, tier, printsTimes }: Arguments): Promi
   const bundled = isBundled ? await bundleLibrary() : undefined;
   const options = isBundled ? nodeOptions : ['--enable-source-maps', ...nodeOptions];
   const pathOf = (file: string): string => compiledPath(file, bundled);
-  const together = runFiles(files.filter((file) => !runsAlone(file)).map(pathOf), CONCURRENCY, options);
-  const alone = runFiles(files.filter(runsAlone).map(pathOf), 1, options);
+  const isAlone = (file: string): boolean => runsAlone(file, tier);
+  const together = runFiles(files.filter((file) => !isAlone(file)).map(pathOf), CONCURRENCY, options);
+  const alone = runFiles(files.filter(isAlone).map(pathOf), 1, options);
   if (printsTimes) printTimes({ ...together.durations, ...alone.durations });
   if (together.status !== 0) console.error('Tests failed. See the summaries above.');
   return together.status || alone.status;

@@ -1,7 +1,7 @@
 /** Real Postgres and PgBouncer servers. If one is missing, the test is skipped, except with `CI=true`. */
 import { execFile, execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -24,6 +24,24 @@ export function skipWithoutPostgres(): string | false {
 /** Returns the directory of the programs of a major version, which `TESTS_POSTGRES_13` or the like names. */
 export function programsOfVersion(major: number): string | undefined {
   return process.env[`TESTS_POSTGRES_${major}`];
+}
+
+/** Creates the directory `data`. A copy costs a tenth of `initdb`, so the files of a test run share one template. */
+function createData(programs: string, options: ProgramOptions): void {
+  const [data, cache] = [join(options.cwd, 'data'), process.env['TESTS_CACHE']];
+  const template = cache === undefined ? undefined : join(cache, `postgres${encodeURIComponent(programs)}`);
+  if (template !== undefined && existsSync(template)) return void execFileSync('cp', ['-a', template, data]);
+  const args = ['-D', 'data', '-U', 'test', '-A', 'trust', '--no-locale', '--no-sync'];
+  execFileSync(join(programs, 'initdb'), args, options);
+  if (template === undefined) return;
+  // The rename keeps other files from seeing a partial template. It fails if another file was faster.
+  const fresh = `${template}.${process.pid}`;
+  execFileSync('cp', ['-a', data, fresh]);
+  try {
+    renameSync(fresh, template);
+  } catch (error) {
+    if (!existsSync(template)) throw error;
+  }
 }
 
 interface ServerOptions {
@@ -51,8 +69,7 @@ export class PostgresServer {
   /** Starts a server with an empty database. It does not sync, so it must not lose power. */
   static async start(test: Owner, options: ServerOptions = {}): Promise<PostgresServer> {
     const server = new PostgresServer(test, await freePort(), options);
-    const args = ['-D', 'data', '-U', 'test', '-A', 'trust', '--no-locale', '--no-sync'];
-    execFileSync(join(server.#programs, 'initdb'), args, server.#options);
+    createData(server.#programs, server.#options);
     await server.resume();
     return server;
   }

@@ -37,20 +37,28 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
 /**
  * The path prefixes of the files that run one at a time, after all others. Each of them keeps two cores busy with
  * several OS processes, and asserts that leases and calls do not time out. Beside other files, its nodes would wait for
- * the CPU for longer than a lease. The supervisor scenarios compare events within fixed real-time windows instead.
+ * the CPU for longer than a lease.
  */
 export const RUN_ALONE: readonly string[] = [
-  'conformance/supervisors.soak',
-  'deployments/',
-  'faults/faults.soak',
+  'deployments/local.int',
+  'deployments/pm2.int',
+  'deployments/postgres.int',
+  'deployments/redis.int',
   'kv/coordination/locks/os-processes.int',
   'kv/coordination/singletons/os-processes.int',
-  'kv/membership/os-processes.int',
-  'kv/tools/dashboard/browser.int',
-  'kv/tools/dashboard/incident.int',
   'kv/tools/cli/tour.int',
 ];
 
-export function runsAlone(path: string): boolean {
-  return tierOf(path) !== 'unit' && RUN_ALONE.some((prefix) => path.startsWith(prefix));
+/** These files also run alone in the soak tier, where they have larger workloads or fixed real-time windows. */
+export const RUN_ALONE_IN_SOAK: readonly string[] = [
+  'conformance/supervisors.soak',
+  'deployments/',
+  'faults/faults.soak',
+  'kv/membership/os-processes.int',
+  'kv/tools/dashboard/incident.int',
+];
+
+export function runsAlone(path: string, tier: Tier | undefined = tierOf(path)): boolean {
+  const prefixes = tier === 'soak' ? [...RUN_ALONE, ...RUN_ALONE_IN_SOAK] : RUN_ALONE;
+  return tierOf(path) !== 'unit' && prefixes.some((prefix) => path.startsWith(prefix));
 }

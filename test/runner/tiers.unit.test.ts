@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../../scripts/repository.ts';
-import { RUN_ALONE, runsAlone, selectFiles, type TestFile } from './tiers.ts';
+import { RUN_ALONE, RUN_ALONE_IN_SOAK, runsAlone, selectFiles, type TestFile } from './tiers.ts';
 
 const FILES: readonly TestFile[] = [
   { path: 'kv/a.unit.test.ts', scalesUp: false },
@@ -32,13 +32,25 @@ test('a file without a tier is refused, even if the run would not select it', ()
 });
 
 test('a listed file runs alone, unless it is a unit test', () => {
-  const paths = ['deployments/a.int.test.ts', 'deployments/b.unit.test.ts', 'kv/c.int.test.ts'];
-  assert.deepEqual(paths.filter(runsAlone), ['deployments/a.int.test.ts']);
+  const [always, inSoak, soak] = [
+    'deployments/pm2.int.test.ts',
+    'deployments/a.int.test.ts',
+    'deployments/b.soak.test.ts',
+  ];
+  const paths = [always, inSoak, soak, 'deployments/c.unit.test.ts', 'kv/d.int.test.ts'];
+  assert.deepEqual(
+    paths.filter((path) => runsAlone(path)),
+    [always, soak],
+  );
+  assert.deepEqual(
+    paths.filter((path) => runsAlone(path, 'soak')),
+    [always, inSoak, soak],
+  );
 });
 
 test('every prefix of the files that run alone matches a file', () => {
   const paths = readdirSync(join(repositoryRoot, 'test'), { recursive: true, encoding: 'utf8' });
   const matchesNothing = (prefix: string): boolean =>
     !paths.some((path) => path.startsWith(prefix.replaceAll('/', sep)));
-  assert.deepEqual(RUN_ALONE.filter(matchesNothing), []);
+  assert.deepEqual([...RUN_ALONE, ...RUN_ALONE_IN_SOAK].filter(matchesNothing), []);
 });

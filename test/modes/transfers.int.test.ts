@@ -13,12 +13,12 @@ import { fileURLToPath } from 'node:url';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
-import { checkBooks, type Bank } from './books.ts';
-import { readNotes } from './note-file.ts';
-import { accountKeys } from './orders.ts';
-import type { Audit, Settings } from './program.ts';
+import { checkBooks, type Bank } from '../transfers/books.ts';
+import { readNotes } from '../transfers/note-file.ts';
+import { accountKeys } from '../transfers/orders.ts';
+import type { Audit, Settings } from '../transfers/program.ts';
 
-const PROGRAM = fileURLToPath(new URL('./program.js', import.meta.url));
+const PROGRAM = fileURLToPath(new URL('../transfers/program.js', import.meta.url));
 const PLACES = [0, 1, 2];
 const BANK: Bank = { keys: accountKeys(5), hosts: PLACES.map((place) => `host${place}`), afterParking: 'wait' };
 const LEASE_MS = 2000;
