@@ -4,6 +4,7 @@ import { describe, it, type TestContext } from 'node:test';
 import { Link } from '../faults/link.ts';
 import { PostgresServer, skipWithoutPostgres, urlAt } from '../kit/postgres.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { Journal, PROGRAM } from './journal.ts';
 
 async function runFleet(t: TestContext, isPooled: boolean): Promise<void> {
@@ -42,6 +43,6 @@ describe(
   { skip: skipWithoutPostgres() },
   () => {
     it('directly', (t) => runFleet(t, false));
-    it('through PgBouncer', (t) => runFleet(t, true));
+    it('through PgBouncer', { skip: unlessSoak }, (t) => runFleet(t, true));
   },
 );

@@ -59,9 +59,9 @@ async function writeDuring(
   return { count, pauseMs: Math.round(pauseMs) };
 }
 
-test('with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, and from 5 to 4 loses nothing', async (t) => {
+async function shrinkUnderLoad(t: TestContext, keys: number, limitsPauses: boolean): Promise<void> {
   const [a, b, c, d, e] = await startReady(await createCluster(t, { clusterSize: 5 }), 1, 2, 3, 4, 5);
-  await a.ask('load', 'key', 50_000, 256);
+  await a.ask('load', 'key', keys, 256);
   // From 5 to 4, all members do a state transfer while they vote. That slows the writer if CPUs are scarce.
   for (const [leaving, size, limitMs] of [
     [e, 4, 5000],
@@ -70,12 +70,20 @@ test('with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, a
     const prefix = `to ${size} `;
     const { count, pauseMs } = await writeDuring(b, prefix, () => leaving.stop().then(() => a.ask('resize', size)));
     t.diagnostic(`to ${size} members: ${count} puts, longest pause ${pauseMs} ms`);
-    assert.ok(pauseMs <= limitMs, `a pause of ${pauseMs} ms`);
+    if (limitsPauses) assert.ok(pauseMs <= limitMs, `a pause of ${pauseMs} ms`);
     assert.deepEqual(await c.ask('missing', prefix, count), NOTHING_MISSING);
   }
   await a.kill();
-  assert.deepEqual(await c.ask('missing', 'key', 50_000), NOTHING_MISSING);
-});
+  assert.deepEqual(await c.ask('missing', 'key', keys), NOTHING_MISSING);
+}
+
+test('shrinking from 5 to 4 to 3 members under load loses nothing', (t) => shrinkUnderLoad(t, 5000, false));
+
+test(
+  'with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, and from 5 to 4 loses nothing',
+  { skip: unlessSoak },
+  (t) => shrinkUnderLoad(t, 50_000, true),
+);
 
 test('a node that cannot join while a member is down reports no_quorum, and joins when that member returns', async (t) => {
   const cluster = await createCluster(t);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startProgram } from '../../../kit/programs.ts';
+import { isSoak } from '../../../kit/soak.ts';
 
 /** The thread is blocked for longer than the lease, so the renewals reach it behind the replies to the flood. */
 const BLOCK = 'setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6000));';
@@ -35,7 +36,10 @@ const programOf = ({ call, before = '' }: Flood): string => `
   await quorate.stop();
 `;
 
-for (const [name, flood] of Object.entries(FLOODS))
+/** Outside the soak tier, one flood tests the locks and one tests the actors. */
+const QUICK = ['withLock', 'send'];
+
+for (const [name, flood] of Object.entries(FLOODS).filter(([call]) => isSoak || QUICK.includes(call)))
   test(`100,000 calls of ${name} run or are refused, and cost neither a small heap nor the lease`, async (t) => {
     const args = ['--max-old-space-size=256', '--input-type=module', '-e', programOf(flood)];
     const program = startProgram(t, process.execPath, args);

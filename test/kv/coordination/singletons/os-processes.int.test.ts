@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { testProgram } from '../../../kit/package.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { until } from '../../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
 import type { NamesOp } from '../../kit/names-program.ts';
@@ -112,15 +113,21 @@ test('singletons by key that one node asks for run on all nodes that list their 
   assert.equal(new Set(replies.map(([, node]) => node)).size, 3);
 });
 
-test('a node with 5,000 singletons stops within 5 s, and another node can then start them', async (t) => {
+async function stopWithMany(t: TestContext, count: number): Promise<void> {
   const [first, second] = (await Programs.start(t, false)).others('') as [Program, Program];
-  await first.ask('addToMany', 5000);
-  await second.ask('addToMany', 5000);
-  assert.equal(await first.ask('running'), 5000);
+  await first.ask('addToMany', count);
+  await second.ask('addToMany', count);
+  assert.equal(await first.ask('running'), count);
   const [stopMs, cpuMs] = (await first.ask('stop')) as [number, number];
   t.diagnostic(`The stop took ${Math.round(stopMs)} ms, with ${Math.round(cpuMs)} ms of CPU time.`);
   // Other tests share the cores, so the elapsed time only has to show that the shutdown did not run into its timeout.
   assert.ok(Math.min(stopMs, cpuMs) <= 5000 && stopMs < 20_000, `The stop took ${stopMs} ms, ${cpuMs} ms of CPU.`);
-  await second.ask('addToMany', 5000);
-  assert.equal(await second.ask('running'), 5000);
-});
+  await second.ask('addToMany', count);
+  assert.equal(await second.ask('running'), count);
+}
+
+test('a node with 500 singletons stops, and another node can then start them', (t) => stopWithMany(t, 500));
+
+test('a node with 5,000 singletons stops within 5 s, and another node can then start them', { skip: unlessSoak }, (t) =>
+  stopWithMany(t, 5000),
+);

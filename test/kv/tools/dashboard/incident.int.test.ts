@@ -12,6 +12,7 @@ import { temporaryDirectory } from '../../../kit/directories.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
+import { isSoak } from '../../../kit/soak.ts';
 import { NodeProgram } from '../../kit/cluster-program.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
 import { isWide, VIEWS, watch } from './kit.ts';
@@ -221,20 +222,29 @@ interface Mode {
   readonly header: string;
   /** Prepares the mode, and returns the options of three instances. */
   readonly options: (t: TestContext, directory: string) => Promise<readonly object[]>;
-  /** Redis mode differs from Postgres mode only below the dashboard. */
+  /** The default is all checks. */
   readonly checks?: readonly string[];
 }
+
+/** These checks test the page more than the store, so outside the soak tier they run only in Postgres mode. */
+const ABOUT_THE_PAGE = /^(?:a link|crashes are counted|a search|loading)/;
+const CHECKS_OF_STORE = Object.keys(CHECKS).filter((check) => isSoak || !ABOUT_THE_PAGE.test(check));
 
 const thrice = (options: object): object[] => [options, options, options];
 
 const MODES: Readonly<Record<string, Mode>> = {
-  local: { header: 'local store available', options: async (_t, dataDir) => thrice({ local: true, dataDir }) },
+  local: {
+    header: 'local store available',
+    options: async (_t, dataDir) => thrice({ local: true, dataDir }),
+    checks: CHECKS_OF_STORE,
+  },
   Paxos: {
     header: 'quorum, 3 of 3',
     async options(_t, directory) {
       const peers = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
       return ['a', 'b', 'c'].map((name) => ({ peers, cookie: 'secret', dataDir: join(directory, name) }));
     },
+    checks: CHECKS_OF_STORE,
   },
   Postgres: {
     skip: skipWithoutPostgres(),
@@ -245,6 +255,7 @@ const MODES: Readonly<Record<string, Mode>> = {
     skip: skipWithoutRedis(),
     header: 'Redis available',
     options: async (t) => thrice({ redis: urlsOf(await startServers(t)) }),
+    // Redis mode differs from Postgres mode only below the dashboard.
     checks: Object.keys(CHECKS).slice(0, 1),
   },
 };
