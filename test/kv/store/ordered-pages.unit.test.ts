@@ -9,6 +9,7 @@ import { ALL_KEYS } from '../../../kv/order.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import { tuple } from '../../../runtime/index.ts';
+import { times } from '../../kit/soak.ts';
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
@@ -35,7 +36,7 @@ const PREFIXES = [
 
 for (const nodes of [1, 3])
   test(`listings match a sorted model through random writes, on ${nodes} nodes`, () =>
-    simulate({ nodes, seeds: 2, storage: 'memory' }, async (cluster) => {
+    simulate({ nodes, seeds: times(2), storage: 'memory' }, async (cluster) => {
       const random = new Random(Math.floor(cluster.random() * 2 ** 30));
       const model = new Map<number, number>();
       await cluster.nodes[0].run(() => Versions.append('hidden', 1));
@@ -90,7 +91,7 @@ test('a member sends only the keys of the page or of the watched prefix, and no 
   ));
 
 test('a listing waits for an index that takes longer to build than any timeout', (t) =>
-  simulate({ nodes: 3, seeds: 1, storage: 'memory' }, ({ nodes: [n1] }) =>
+  simulate({ nodes: 3, seeds: 1, storage: 'memory', latencyMs: [20, 20] }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await kv.set('key', 1);
       const { mock } = t.mock.method(AcceptorEngine.prototype, 'ensureIndex', () => false);

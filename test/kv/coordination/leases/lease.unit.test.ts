@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { LEASES, leaseTimes } from '../../../../kv/coordination/leases/lease.ts';
 import { Cluster, withLock } from '../../../../kv/index.ts';
 import { countOperations, withWorld, type LeaseWorld } from '../../kit/lease-world.ts';
+import { isSoak } from '../../../kit/soak.ts';
 
 const tokenOn = (world: LeaseWorld, node: number): Promise<number> =>
   world.on(node, () => withLock('key', ({ token }) => token));
@@ -37,7 +38,7 @@ for (const [holderMs, otherMs] of [
     withWorld({ optionsOf: (node) => ({ leaseMs: node === 1 ? holderMs : otherMs }) }, async (world) => {
       const holder = await world.hold(1, 'key');
       const waiter = world.request(2, 'key');
-      await world.advance(30_000);
+      await world.advance(isSoak ? 30_000 : Math.max(2000, 1.1 * holderMs));
       assert.deepEqual([holder.abortedAtMs, waiter.grantedAtMs], [null, null]);
 
       world.isolate(1);

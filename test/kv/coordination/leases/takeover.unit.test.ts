@@ -8,6 +8,7 @@ import { LEASE_MS_DEFAULT as T, LEASES } from '../../../../kv/coordination/lease
 import { lockSelector } from '../../../../kv/coordination/lock-server/queue.ts';
 import { Paxtor, withLock, type WithLockOptions } from '../../../../kv/index.ts';
 import { withWorld, type Claim, type LeaseWorld } from '../../kit/lease-world.ts';
+import { isSoak } from '../../../kit/soak.ts';
 
 /** A few round trips. */
 const IMMEDIATE_MS = 150;
@@ -40,7 +41,7 @@ const FAILURES: Record<string, (world: LeaseWorld) => void> = {
 for (const [role, node] of Object.entries({ voter: 2, 'non-voting node': 4 })) {
   for (const [failure, fail] of Object.entries(FAILURES)) {
     test(`a ${role} takes over between 0.8 and about 1 lease after ${failure}`, async () => {
-      for (const phaseMs of [0, 330, 660, 950]) {
+      for (const phaseMs of isSoak ? [0, 330, 660, 950] : [0, 950]) {
         await withWorld({ nodes: 4, seed: 1 + phaseMs }, async (world) => {
           const waiter = await contend(world, node);
           await world.advance(phaseMs);
@@ -117,7 +118,9 @@ test('the only node of a cluster gets its own locks back at once after a crash',
     assertBetween(await msUntilGranted(world, world.request(1, 'key')), 0, IMMEDIATE_MS);
   }));
 
-for (const [when, agoMs] of Object.entries({ 'ten seconds': 10_000, 'an hour': HOUR_MS })) {
+const LONG_AGO: Record<string, number> = isSoak ? { 'an hour': HOUR_MS } : { 'three minutes': 180_000 };
+
+for (const [when, agoMs] of Object.entries<number>({ 'ten seconds': 10_000, ...LONG_AGO })) {
   test(`the locks of a node that died ${when} ago are free without a wait, also for a node that starts now`, () =>
     withWorld({ nodes: 4 }, async (world) => {
       await world.finish(world.stop(world.site(4)));

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { locks, Paxtor, withLock, withLocks, type StoreError } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { holding, never, request, sleep } from '../../kit/lock-requests.ts';
+import { isSoak } from '../../../kit/soak.ts';
 
 const CALLS: Readonly<Record<string, (signal: AbortSignal, fn: () => void) => Promise<unknown>>> = {
   withLock: (signal, fn) => withLock('b', { signal }, fn),
@@ -16,7 +17,7 @@ for (const [name, call] of Object.entries(CALLS))
     simulate({ latencyMs: [1, 2] }, async (cluster) => {
       const [n1, n2] = cluster.nodes;
       const results = new Set<string>();
-      for (let abortMs = 0; abortMs < 120; abortMs += 1) {
+      for (let abortMs = 0; abortMs < 120; abortMs += isSoak ? 1 : 4) {
         const other = await holding(n2, 'b');
         await n2.run(() => void sleep(25).then(other.finish));
         await n1.run(async () => {
@@ -63,7 +64,7 @@ for (const [name, nest] of Object.entries(NESTED))
   test(`a request nested on its own key logs one warning with the call site: ${name}`, () =>
     simulate({}, async (cluster) => {
       await cluster.nodes[0].run(() => void nest().catch(() => undefined));
-      await cluster.advance(120_000);
+      await cluster.advance(isSoak ? 120_000 : 60_000);
       const warnings = stuckWarnings(cluster);
       assert.equal(warnings.length, 1);
       assert.match(warnings[0] ?? '', /n1 warn.*job.*waiting\.unit\.test\.[jt]s:\d+/);

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Actor, actors } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../../runtime/index.ts';
+import { times } from '../../../kit/soak.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -27,7 +28,7 @@ const alarms = actors('alarm', Alarm, { idleMs: 5000 });
 const alarm = alarms.get('a');
 
 test('advance runs the timers of a sleeping actor, and skips days', () =>
-  simulate({ seeds: 2 }, async (cluster) => {
+  simulate({ seeds: times(2) }, async (cluster) => {
     const [n1] = cluster.nodes;
     const delays = [10_000, 3_600_000, 30 * DAY_MS, 31 * DAY_MS];
     await n1.run(() => Promise.all(delays.map((ms) => alarm.set(ms))));
