@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Program } from '../kit/programs.ts';
+import { isSoak } from '../kit/soak.ts';
 import { ask, SKIPS, stop, Store } from './kit.ts';
 
 const PLACES = [0, 1, 2];
@@ -34,10 +35,10 @@ for (const { mode, links } of DEPLOYMENTS) {
     assert.deepEqual(await ask(instances[1] as Program, 'links'), links);
     for (const place of PLACES) await replace(place, 'SIGTERM');
     await checkAt(2);
-    await checkAt(0);
+    if (isSoak) await checkAt(0);
     await replace(2, 'SIGKILL');
     await checkAt(1);
-    await checkAt(2);
+    if (isSoak) await checkAt(2);
 
     const ticks = readFileSync(join(store.directory, 'ticks'), 'utf8')
       .split('\n')
