@@ -65,8 +65,10 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
   const onStatus = (status: ClusterStatus): void => {
     const isNew = last === null || last.hasQuorum !== status.hasQuorum || last.connected !== status.connected;
     last = status;
-    const disks = status.hasQuorum ? [] : status.conditions.filter(({ code }) => code === 'disk_failed');
-    noteDiskOutage(innerOf(self).scheduler, describeConditions(disks).join(' ') || null);
+    const causes = status.hasQuorum
+      ? []
+      : status.conditions.filter(({ code }) => code === 'disk_failed' || code === 'backend_unavailable');
+    noteDiskOutage(innerOf(self).scheduler, describeConditions(causes).join(' ') || null);
     asListener(() => notifyListeners(events, 'status', status));
     if (isNew) asListener(() => notifyListeners(events, 'quorum', status));
   };

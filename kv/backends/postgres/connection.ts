@@ -7,7 +7,7 @@ import { postgresArchive } from './archive.ts';
 import { Client, type PgModule, type Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
 import type { Connect } from './exchange.ts';
-import { describeFailure, isRefusal } from './failures.ts';
+import { asRefused, describeFailure, isRefusal } from './failures.ts';
 import { prepareNamespace } from './migration.ts';
 import { BUSY, prepareSchema } from './schema.ts';
 import type { PostgresSettings } from './settings.ts';
@@ -43,7 +43,13 @@ export async function connectToPostgres(settings: PostgresSettings, host: Openin
     const client = new Client(pg, settings, listener && { sql, onNotification: () => listener.onHinted() });
     return {
       exchange: async (exchange) => {
-        const [row] = await client.query<ResultRow>(renderExchange(call, exchange));
+        const [row] = await client.query<ResultRow>(renderExchange(call, exchange)).catch(async (error: unknown) => {
+          const refused = asRefused(error as Error);
+          if (refused === null) throw error;
+          // This fails too if the error has ended the session, or has prevented it.
+          await client.query('ROLLBACK').catch(() => Promise.reject(error as Error));
+          throw refused;
+        });
         return parseReply(exchange, row as ResultRow);
       },
       isBroken: () => client.isBroken,

@@ -49,10 +49,8 @@ export class HintDuty implements Duty {
     this.#wake = wake;
   }
 
-  get hasWork(): boolean {
-    return (
-      this.idleMs <= 0 || (this.#session.readOnly === null && this.#follows.hasWork) || this.#datagrams.hasOutgoing
-    );
+  hasWork(mayWrite: boolean): boolean {
+    return this.idleMs <= 0 || (mayWrite && (this.#follows.hasWork || this.#datagrams.hasOutgoing));
   }
 
   get idleMs(): number {
@@ -70,7 +68,7 @@ export class HintDuty implements Duty {
     return this.#connect({ follower: this.#session.follower, onHinted });
   }
 
-  addTo(exchange: Exchange): Exchange {
+  addTo(exchange: Exchange, mayWrite: boolean): Exchange {
     const nowMs = this.#session.env.now();
     // An exchange that is made anyway takes the place of the next poll.
     const isPoll = nowMs >= this.#pollAtMs - (exchange.batch === null ? POLL_MS / 2 : POLL_MS);
@@ -83,7 +81,7 @@ export class HintDuty implements Duty {
     this.#follows.isDue ||= this.#hurryAtMs < Infinity;
     this.#hurryAtMs = Infinity;
     const posts = this.#datagrams.take();
-    return { ...exchange, ...(this.#session.readOnly === null && { ...this.#follows.request(isPoll), posts }), pages };
+    return { ...exchange, ...(mayWrite && { ...this.#follows.request(isPoll), posts }), pages };
   }
 
   onReply(exchange: Exchange, reply: Reply): void {
@@ -114,12 +112,12 @@ export class PurgeDuty implements Duty {
     this.#purgedAtMs = session.env.now();
   }
 
-  get hasWork(): boolean {
-    return this.idleMs <= 0;
+  hasWork(): boolean {
+    return false;
   }
 
   get needsBatch(): boolean {
-    return this.hasWork;
+    return this.idleMs <= 0;
   }
 
   get idleMs(): number {
@@ -130,12 +128,12 @@ export class PurgeDuty implements Duty {
     return this.#connect(null);
   }
 
-  addTo(exchange: Exchange): Exchange {
+  addTo(exchange: Exchange, mayWrite: boolean): Exchange {
     const { batch } = exchange;
     const nowMs = this.#session.env.now();
     if (batch === null || nowMs < this.#purgedAtMs + PURGE_MS) return exchange;
     this.#purgedAtMs = nowMs;
-    return { ...exchange, batch: { ...batch, purgeAfter: this.#after } };
+    return mayWrite ? { ...exchange, batch: { ...batch, purgeAfter: this.#after } } : exchange;
   }
 
   onReply(_exchange: Exchange, { purged }: Reply): void {

@@ -40,9 +40,13 @@ export const POSTGRES_ERRORS = {
     'backend_unavailable',
     'Cannot use Postgres: <why>. Check the option postgres and the privileges of the user.',
   ],
+  postgres_statement_refused: [
+    'backend_unavailable',
+    'Postgres refused a statement: <why>. Check its disk space, and the triggers and constraints on the quorate_* tables.',
+  ],
   postgres_tables_missing: [
     'backend_unavailable',
-    'The tables of quorate were dropped or replaced: <why>. Restore them, or stop all instances and start them again.',
+    'The tables or the sequence of quorate were dropped or replaced: <why>. Restore them, or stop all instances and start them again.',
   ],
   postgres_no_schema: [
     'backend_unavailable',
@@ -60,13 +64,17 @@ export const POSTGRES_ERRORS = {
     'backend_unavailable',
     'The namespace <namespace> has its data in the schema <other>, and would start empty in <schema>. Set schema=<other>, or stop all instances and move the quorate_* tables with ALTER TABLE ... SET SCHEMA. For a separate store, choose another namespace.',
   ],
+  postgres_second_store: [
+    'backend_unavailable',
+    'This database has its store in the schema <other>, and a second store in public would hide it. Set schema=<other>.',
+  ],
   postgres_not_granted: [
     'backend_unavailable',
     'The tables of quorate are in the schema <schema>, and this user may not use them. Run this as their owner:\n<sql>',
   ],
   postgres_cannot_migrate: [
     'backend_unavailable',
-    'This user may not create or upgrade the tables of quorate in the schema <schema>: <why>. Run this SQL, which contains POSTGRES_SCHEMA, as a user who may:\n<sql>',
+    'This user may not create or upgrade the tables of quorate in the schema <schema>: <why>. Name a schema of its own with schema=NAME if the store is new, or run this SQL, which contains POSTGRES_SCHEMA, as a user who may:\n<sql>',
   ],
   postgres_newer_format: [
     'backend_unavailable',

@@ -10,6 +10,8 @@
  *    longer than a batch can run, so a version that was taken for a missing row is not overtaken either.
  *    A batch is rolled back if a reset has raised the versions while it ran.
  * 4. A batch commits only if it directly follows the last batch of its writer.
+ * 5. Other tools may drop or reset the sequence at any moment. So a version is also above that of its row and of the
+ *    last deletion, and a batch that finds the sequence behind raises the base.
  */
 import type { KeyRange, SortKey } from '../../order.ts';
 import type { RegisterKey } from '../registers.ts';
@@ -155,8 +157,26 @@ export interface Reply {
   readonly hints: Hints | null;
 }
 
+/**
+ * The part of an exchange that the server has refused. After `batch`, the batch has been rolled back. `upkeep` is what
+ * follows the commit and can be left out: hints, follows, datagrams and the purge.
+ */
+export type Part = 'batch' | 'upkeep' | 'other';
+
+/** The server has answered with an error that an immediate retry would get again. */
+export class Refused extends Error {
+  readonly part: Part;
+  readonly reason: Error;
+
+  constructor(part: Part, reason: Error) {
+    super(reason.message);
+    this.part = part;
+    this.reason = reason;
+  }
+}
+
 export interface Connection {
-  /** Calls must not overlap. After a rejection, the connection must be replaced. */
+  /** Calls must not overlap. After a rejection other than `Refused`, the connection must be replaced. */
   exchange(exchange: Exchange): Promise<Reply>;
   /** Whether the server is known to have ended the connection since the last exchange. */
   isBroken?(): boolean;

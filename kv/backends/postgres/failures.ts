@@ -2,6 +2,7 @@
 import { hasCode, QuorateError } from '../../../runtime/index.ts';
 import { plainText } from '../../../runtime/internal.ts';
 import { postgresError } from './error-messages.ts';
+import { Refused, type Part } from './exchange.ts';
 
 /** The SQLSTATE of a write in a read-only transaction. */
 const READ_ONLY = '25006';
@@ -17,6 +18,20 @@ const REFUSALS = [
   ['postgres_tables_missing', /^(?:42P01|42703|42883|3F000) /],
   ['postgres_refused', /^(?:42501|ERR_INVALID_URL) |^ENOENT .*open|^08P01 .*startup parameter|URI malformed/],
 ] as const;
+
+/** The SQLSTATEs of lost connections, rollbacks, lock timeouts, cancellations and shutdowns. */
+const TRANSIENT = /^(?:08|40|55P03|57)/;
+
+/** The part of an exchange to which each function of functions.ts belongs. */
+const PARTS: Readonly<Record<string, Part>> = {
+  write: 'batch',
+  reset: 'batch',
+  outcome: 'upkeep',
+  follow: 'upkeep',
+  hints: 'upkeep',
+  post: 'upkeep',
+  purge: 'upkeep',
+};
 
 /** Returns the error with its remedy if it is a refusal, and otherwise as it is. */
 export function explainFailure(error: unknown): unknown {
@@ -36,7 +51,18 @@ export function isRefusal(error: unknown): boolean {
   return hasCode(error, 'backend_unavailable');
 }
 
-/** Whether the server has refused the transaction of an exchange before it wrote anything. */
+/** Returns null unless the server has rejected a statement for a reason that lasts. `error` has been explained. */
+export function asRefused(error: Error): Refused | null {
+  const cause = error instanceof QuorateError ? error.cause : error;
+  const { severity, code = '', where = '', message } = (cause ?? {}) as Partial<Record<string, string>>;
+  if (severity === undefined || TRANSIENT.test(code)) return null;
+  // The last line of the context is the outermost function.
+  const name = /\bquorate_([a-z]+)_\d+\(.*$/.exec(where)?.[1] ?? '';
+  const reason = cause === error ? postgresError('postgres_statement_refused', { why: String(message) }, error) : error;
+  return new Refused(PARTS[name] ?? 'other', reason);
+}
+
+/** A session may stay read-only, while a new one would reach the new primary or have the new default. */
 export function isReadOnly(error: unknown): boolean {
   return hasCode((error as Error | null)?.cause, READ_ONLY);
 }

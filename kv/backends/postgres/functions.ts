@@ -8,15 +8,23 @@
 import { CLOCK_SKEW, HINTED_BATCHES_MAX, RETENTION, WRITER_RETENTION } from './exchange.ts';
 
 export const SUFFIX = '_2';
+/** Raise it when a function changes within a format. A start replaces the functions of a lower revision. */
+export const REVISION = 1;
 export const BATCHES_PER_LAP = 256;
 /** A hint is announced on this channel, followed by the id of the follower. */
 export const CHANNEL = 'quorate_';
 
 /** The database's clock in microseconds. */
 export const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
-/** Where the tables are. It differs in a restored dump. */
-export const LOCATION =
-  "(SELECT oid FROM pg_database WHERE datname = current_database()) || ' ' || pg_relation_filenode('quorate_namespaces')";
+export const DATABASE = '(SELECT oid FROM pg_database WHERE datname = current_database())';
+/**
+ * The `location` of a new row of quorate_servers: its database, and the transaction that writes it. A restore writes
+ * the row in another transaction, while VACUUM FULL and CLUSTER keep its `xmin`.
+ */
+export const LOCATION: string = `${DATABASE} || ' ' || pg_current_xact_id()::xid`;
+const IS_HERE = `s.location = ${DATABASE} || ' ' || s.xmin`;
+/** Aurora keeps unlogged tables in a failover, so it cannot tell that from a clean restart. */
+const IS_AURORA = "to_regproc('aurora_version') IS NOT NULL";
 
 /** Each part of a reply leaves out the values that follow this many bytes. */
 const PART_BYTES = 1 << 20;
@@ -26,15 +34,17 @@ const NEXT_VERSION = "nextval('quorate_versions')";
 /**
  * The lock timeout is shorter than the timeout of an exchange, so the server gives up before the instance connects
  * again. The planner's settings keep a plan right when a table has grown since it was last analyzed.
+ * Without `row_security`, a policy that would hide rows is an error, instead of making keys look missing.
  */
 const SETTINGS = `SET search_path = pg_catalog SET lock_timeout = '2s' SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off`;
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET row_security = off`;
 
 /** `home` is the quoted name of the schema, and `ns` the namespace. */
 function define(name: string, parameters: string, variables: string, body: string): string {
   return `CREATE OR REPLACE FUNCTION quorate_${name}${SUFFIX}(home text, ns text, ${parameters})
 RETURNS text LANGUAGE plpgsql ${SETTINGS} AS $$
 DECLARE
+  revision constant integer := ${REVISION};
   setting text := set_config('search_path', home || ', pg_temp', true);
   clock bigint := ${CLOCK};
   ${variables}
@@ -70,7 +80,7 @@ function rowsOf(ids: string): string {
 }
 
 const SERVER = `SELECT n.format, n.generation, n.base, s.epoch, s.counter_before, s.changed, s.recovered,
-      s.location = ${LOCATION} AS is_here, s.started = pg_postmaster_start_time() AS is_running
+      ${IS_HERE} AS is_here, s.started = pg_postmaster_start_time() AS is_running
     INTO store FROM quorate_namespaces n LEFT JOIN quorate_servers s USING (namespace) WHERE namespace = ns`;
 const IS_RECORDED = '(store.is_here AND store.is_running) IS TRUE';
 const VERSION_BEFORE = '(SELECT coalesce(max(version), 0) FROM quorate_batches WHERE namespace = ns)';
@@ -85,8 +95,25 @@ const RECORD_CHANGE = `PERFORM FROM quorate_namespaces WHERE namespace = ns FOR 
       UPDATE quorate_namespaces SET base = store.base WHERE namespace = ns;
       DELETE FROM quorate_servers WHERE namespace = ns;
       INSERT INTO quorate_servers VALUES (ns, ${LOCATION}, pg_postmaster_start_time(), store.epoch, ${VERSION_BEFORE}, clock,
-        CASE WHEN store.is_here THEN store.recovered ELSE clock END);
+        CASE WHEN store.is_here AND NOT ${IS_AURORA} THEN store.recovered ELSE clock END);
     END IF;`;
+
+/**
+ * Rule 5. `version_min` is above the writer's last batch and the last deletion, each of which takes one lookup. Only a
+ * writer without a last batch visits all batches. The second test excludes a base that another batch has just raised.
+ */
+const CHECK_SEQUENCE = `version_min := 1 + greatest(
+    coalesce((SELECT version FROM quorate_batches
+      WHERE namespace = ns AND writer = writer_id AND lap = (number - 1) / ${BATCHES_PER_LAP}), ${VERSION_BEFORE}),
+    (SELECT version FROM quorate_deletions WHERE namespace = ns ORDER BY version DESC LIMIT 1));
+  IF base_version + ${NEXT_VERSION} < version_min THEN
+    SELECT base INTO base_version FROM quorate_namespaces WHERE namespace = ns FOR UPDATE;
+    top := ${NEXT_VERSION};
+    IF base_version + top < version_min THEN
+      base_version := greatest(version_min, ${VERSION_BEFORE}, clock) - top;
+      UPDATE quorate_namespaces SET base = base_version WHERE namespace = ns;
+    END IF;
+  END IF;`;
 
 // The column `previous` carries the condition of a write into the ON CONFLICT clause. The first test of a version
 // keeps a swap from inserting a row that was purged.
@@ -96,9 +123,11 @@ const APPLY_WRITES = `WITH writes AS MATERIALIZED (
         WITH ORDINALITY AS w (i, k, v, expected, place)
     ), written AS (
       INSERT INTO quorate_values AS r
-      SELECT ns, id, base_version + ${NEXT_VERSION}, expected, decode(k, 'base64'), decode(v, 'base64') FROM writes w
+      SELECT ns, id, greatest(base_version + ${NEXT_VERSION}, version_min), expected, decode(k, 'base64'), decode(v, 'base64')
+      FROM writes w
       WHERE expected <= 0 OR expected = (SELECT version FROM quorate_values WHERE namespace = ns AND id = w.id)
-      ON CONFLICT (namespace, id) DO UPDATE SET version = base_version + ${NEXT_VERSION}, value = excluded.value,
+      ON CONFLICT (namespace, id) DO UPDATE SET value = excluded.value,
+        version = greatest(base_version + ${NEXT_VERSION}, version_min, r.version + 1),
         previous = CASE WHEN r.value IS NULL THEN 0 ELSE r.version END
       WHERE CASE WHEN excluded.previous > 0 THEN r.version = excluded.previous
         ELSE r.value IS NULL OR (excluded.previous < 0 AND get_byte(substring(r.value FOR 1), 0) < -excluded.previous) END
@@ -106,8 +135,8 @@ const APPLY_WRITES = `WITH writes AS MATERIALIZED (
     )
     SELECT string_agg(coalesce(version, 0)::text, ',' ORDER BY place) || ';' ||
         string_agg(greatest(previous, 0)::text, ',' ORDER BY place),
-      array_agg(id) FILTER (WHERE is_deleted)
-    INTO result, deleted FROM writes LEFT JOIN written USING (id)`;
+      array_agg(id) FILTER (WHERE is_deleted), max(version)
+    INTO result, deleted, highest FROM writes LEFT JOIN written USING (id)`;
 
 // A delayed first batch must not give a writer in a later lap a second row, which its delayed second batch would
 // follow. A reset may raise the base while a batch runs, and other batches may then have given its registers higher
@@ -115,7 +144,7 @@ const APPLY_WRITES = `WITH writes AS MATERIALIZED (
 const WRITE = define(
   'write',
   'writer_id text, number bigint, known_epoch bigint, skipped integer, id_list text, key_list text, value_list text, conditions bigint[]',
-  "store record; base_version bigint; top bigint; result text := ';'; deleted bytea[];",
+  "store record; base_version bigint; version_min bigint; highest bigint; top bigint; result text := ';'; deleted bytea[];",
   `
   IF current_setting('synchronous_commit') IN ('off', 'local') THEN
     setting := set_config('synchronous_commit', 'on', true);
@@ -126,12 +155,16 @@ const WRITE = define(
     ${RECORD_CHANGE}
   END IF;
   base_version := store.base;
+  ${CHECK_SEQUENCE}
   IF skipped > 0 THEN PERFORM ${NEXT_VERSION} FROM generate_series(1, skipped); END IF;
   IF id_list <> '' AND store.epoch = known_epoch THEN
     ${APPLY_WRITES};
   END IF;
-  top := base_version + ${NEXT_VERSION};
-  IF deleted IS NOT NULL THEN INSERT INTO quorate_deletions VALUES (ns, top, clock, deleted); END IF;
+  top := greatest(base_version + ${NEXT_VERSION}, version_min, highest + 1);
+  IF deleted IS NOT NULL THEN
+    INSERT INTO quorate_deletions VALUES (ns, top, clock, deleted) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN RAISE 'quorate has rolled back a batch, because the sequence went back' USING ERRCODE = 'serialization_failure'; END IF;
+  END IF;
   IF number = 1 THEN
     INSERT INTO quorate_batches SELECT ns, writer_id, 0, 1, top, clock, result
     WHERE NOT EXISTS (SELECT FROM quorate_batches WHERE namespace = ns AND writer = writer_id) ON CONFLICT DO NOTHING;
@@ -202,7 +235,7 @@ const STATE = define(
     -- A write may record the change at any moment, so the versions are read in the same snapshot as the record.
     ${SERVER.replace(
       's.counter_before',
-      `CASE WHEN s.location = ${LOCATION} AND s.started = pg_postmaster_start_time()
+      `CASE WHEN ${IS_HERE} AND s.started = pg_postmaster_start_time()
       THEN s.counter_before ELSE ${VERSION_BEFORE} END AS counter_before`,
     )};
   END IF;
@@ -279,7 +312,10 @@ const deleteUnlocked = (table: string, condition: string): string =>
 
 const TOMBSTONES = 'namespace = ns AND id = ANY (deletion.ids) AND value IS NULL AND version < deletion.version';
 
-/** It waits for no row lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. */
+/**
+ * It waits for no row lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. The row of
+ * the last deletion stays, because it bounds the versions of all purged tombstones (rule 5).
+ */
 const PURGE = define(
   'purge',
   'after bigint',
@@ -294,13 +330,13 @@ const PURGE = define(
       SELECT follower FROM quorate_follows WHERE namespace = ns AND is_key AND prefix = '' AND seen >= clock - ${RETENTION})`,
   )};
   WHILE ${CLOCK} < clock + ${PURGE_TIME} LOOP
-    SELECT ctid, * INTO deletion FROM quorate_deletions WHERE namespace = ns AND version > after
+    SELECT * INTO deletion FROM quorate_deletions WHERE namespace = ns AND version > after
     ORDER BY version LIMIT 1 FOR UPDATE SKIP LOCKED;
     IF NOT FOUND OR deletion.written >= clock - ${RETENTION} THEN RETURN after || ' 0'; END IF;
     ${deleteUnlocked('quorate_values', TOMBSTONES)};
     IF EXISTS (SELECT FROM quorate_values WHERE ${TOMBSTONES}) THEN RETURN after || ' 0'; END IF;
+    ${deleteUnlocked('quorate_deletions', 'namespace = ns AND version = after')};
     after := deletion.version;
-    DELETE FROM quorate_deletions WHERE ctid = deletion.ctid;
   END LOOP;
   RETURN after || ' 1';`,
 );

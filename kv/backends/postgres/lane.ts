@@ -5,7 +5,8 @@
  * Invariants:
  *
  * - One exchange is in flight at a time, and it carries all requests that are ready.
- * - A write is sent at most once. No new write is sent while the outcome of a batch is unresolved.
+ * - A write is sent again only if the server has rolled it back. No new write is sent while the outcome of a batch is
+ *   unresolved.
  */
 import type { Env, TimerHandle } from '../../../runtime/index.ts';
 import { afterTurn, refuseNextTurn } from '../../../runtime/internal.ts';
@@ -14,8 +15,9 @@ import { randomId } from '../../random-id.ts';
 import { pause } from '../../waiting.ts';
 import { MISSING, type RegisterKey, type RegisterState } from '../registers.ts';
 import { postgresError, postgresStoreError } from './error-messages.ts';
-import type { Batch, Connection, Exchange, Outcome, Reply, Row } from './exchange.ts';
+import { Refused, type Batch, type Connection, type Exchange, type Outcome, type Reply, type Row } from './exchange.ts';
 import { isReadOnly } from './failures.ts';
+import { Refusals } from './refusals.ts';
 import {
   Requests,
   type Limits,
@@ -32,8 +34,6 @@ export interface Session {
   readonly follower: string;
   readonly witness: Witness;
   readonly lanes: readonly Lane[];
-  /** Set from a refused write until a batch succeeds. */
-  readOnly: Error | null;
   /** The database's clock minus `env.now()`. Null until the first reply. */
   clockBaseMs: number | null;
   readonly outage: string | null;
@@ -42,15 +42,15 @@ export interface Session {
 
 /** The work that a lane does besides its requests. */
 export interface Duty {
-  /** Whether an exchange is needed although no request waits. */
-  readonly hasWork: boolean;
+  /** Whether an exchange is needed although no request waits. `mayWrite` is false while upkeep is held back. */
+  hasWork(mayWrite: boolean): boolean;
   /** The time until it has work. */
   readonly idleMs: number;
   /** Whether the next exchange needs a batch, even one without writes. */
   readonly needsBatch: boolean;
   connect(): Connection;
   /** Completes an exchange. `onReply` or `onFailure` follows. */
-  addTo(exchange: Exchange): Exchange;
+  addTo(exchange: Exchange, mayWrite: boolean): Exchange;
   onReply(exchange: Exchange, reply: Reply): void;
   onFailure(exchange: Exchange): void;
 }
@@ -63,6 +63,7 @@ const RETRY_MS_MAX = 500;
 
 export class Lane {
   readonly requests: Requests;
+  readonly refusals: Refusals;
   writer: Writer;
   /** Why the last exchanges have failed. One failure alone is not an outage. */
   outage: Error | null = null;
@@ -87,6 +88,7 @@ export class Lane {
     this.#session = session;
     this.#duty = duty;
     this.#env = session.env;
+    this.refusals = new Refusals(this.#env);
     this.writer = this.#newWriter();
     this.requests = new Requests(this.#env, (request) => this.errorFor(request));
     void this.#run();
@@ -147,15 +149,23 @@ export class Lane {
   }
 
   #hasWork(): boolean {
-    return (
-      !this.requests.isEmpty || this.#duty.hasWork || this.#unresolved !== null || this.#session.witness.reset !== null
-    );
+    const { reads, pages } = this.requests;
+    if (reads.size + pages.size > 0 || this.#unresolved !== null || this.#session.witness.reset !== null) return true;
+    return this.#isBatchDue() || this.#duty.hasWork(this.refusals.upkeep.waitMs === 0);
+  }
+
+  #isBatchDue(): boolean {
+    const { refusals } = this;
+    if (refusals.isAnyDue(this.requests.writes) || refusals.isProbeDue) return true;
+    return this.#duty.needsBatch && refusals.batches.waitMs === 0;
   }
 
   async #idle(): Promise<void> {
     this.#isIdle = true;
-    await this.#within(this.#duty.idleMs, null);
+    const dutyMs = this.#duty.needsBatch ? this.refusals.batches.waitMs : this.#duty.idleMs;
+    await this.#within(Math.min(dutyMs, this.refusals.idleMs), null);
     this.#isIdle = false;
+    if (!this.#closed.signal.aborted) this.#session.onOutageChange();
   }
 
   /** Resolves to null after `timeoutMs`, or when the wait is interrupted. */
@@ -178,16 +188,20 @@ export class Lane {
     const { era, reset } = witness;
     const [reads, pages] = [this.requests.nextReads(), this.requests.nextPages()];
     const writers = lanes.map(({ writer }) => writer);
-    const exchange = this.#duty.addTo({
-      follower,
-      writers,
-      reset,
-      batch: this.#nextBatch(),
-      follows: null,
-      reads: reads.map(({ input }) => input.id),
-      pages: pages.map(({ input }) => input),
-      hintsAfter: null,
-    });
+    const mayWrite = this.refusals.upkeep.waitMs === 0;
+    const exchange = this.#duty.addTo(
+      {
+        follower,
+        writers,
+        reset,
+        batch: this.#nextBatch(mayWrite),
+        follows: null,
+        reads: reads.map(({ input }) => input.id),
+        pages: pages.map(({ input }) => input),
+        hintsAfter: null,
+      },
+      mayWrite,
+    );
     const reply = await this.#send(exchange);
     // The other lane may have seen a newer server meanwhile. The batch is then resolved there.
     if (reply === null || witness.era !== era || !witness.check(reply.state, writers))
@@ -199,14 +213,15 @@ export class Lane {
   }
 
   /** After a failure no new write is sent until the database responds, so that few outcomes become unknown. */
-  #nextBatch(): Batch | null {
+  #nextBatch(mayNotify: boolean): Batch | null {
     const { witness } = this.#session;
     const { id, batch } = this.writer;
     const isResolution = this.#unresolved !== null;
-    const isNeeded = this.#failures === 0 && (this.requests.writes.size > 0 || this.#duty.needsBatch);
+    const isNeeded = this.#failures === 0 && this.#isBatchDue();
     if (!isResolution && !isNeeded && witness.reset === null) return null;
     if (!isResolution) this.#sentClock = witness.clock;
-    this.#unresolved ??= batch === 0 || witness.reset !== null ? [] : this.requests.nextWrites();
+    this.#unresolved ??=
+      batch === 0 || witness.reset !== null ? [] : this.requests.nextWrites(this.refusals.values.waitMs === 0);
     const { skipped } = this;
     this.skipped = 0;
     return {
@@ -216,9 +231,9 @@ export class Lane {
       isResolution,
       epoch: witness.epoch,
       // If the renewals of leases were hinted, the idle load would be quadratic in the number of instances.
-      notifies: this.#unresolved.some(
-        ({ isUrgent, input }) => !isUrgent || input.bytes === null || input.expected === 0,
-      ),
+      notifies:
+        mayNotify &&
+        this.#unresolved.some(({ isUrgent, input }) => !isUrgent || input.bytes === null || input.expected === 0),
       purgeAfter: null,
     };
   }
@@ -232,12 +247,14 @@ export class Lane {
       if (reply === null) throw postgresError('postgres_silent', { timeoutMs });
       this.#failures = 0;
       this.outage = null;
-      if (exchange.batch !== null) this.#session.readOnly = null;
+      if (exchange.batch !== null) this.refusals.onBatch();
       return reply;
     } catch (error) {
-      this.#disconnect();
-      if (isReadOnly(error)) this.#onReadOnly(error as Error, exchange);
-      else if (++this.#failures > 1) this.outage = error as Error;
+      if (error instanceof Refused) this.#onRefused(error, exchange);
+      else {
+        this.#disconnect();
+        if (++this.#failures > 1) this.outage = error as Error;
+      }
       return null;
     } finally {
       if (!this.#closed.signal.aborted) this.#session.onOutageChange();
@@ -249,15 +266,18 @@ export class Lane {
     this.#connection = null;
   }
 
-  /** Resolving a batch is a write too, and would block all reads. */
-  #onReadOnly(error: Error, { batch }: Exchange): void {
-    // Callers retry at once, so the next attempt gets the longest pause.
-    this.#failures += RETRY_MS_MAX / RETRY_MS;
-    this.#session.readOnly = error;
-    this.#session.onOutageChange();
-    if (batch?.isResolution === true) this.writer = this.#newWriter();
+  #onRefused(refused: Refused, { batch, reset }: Exchange): void {
+    if (isReadOnly(refused.reason)) this.#disconnect();
+    this.refusals.onRefused(refused, batch);
+    this.outage = null;
+    // The next exchange cannot do without its reads, a reset or a resolution, so the whole lane pauses.
+    const isRepeated = refused.part === 'other' || reset !== null || batch?.isResolution === true;
+    this.#failures = isRepeated ? this.#failures + 1 : 0;
+    if (refused.part !== 'batch' || batch === null) return;
+    this.skipped += batch.skipped;
+    // Resolving a batch is a write too, and repeating it would block all reads.
+    if (batch.isResolution) this.writer = this.#newWriter();
     this.#unresolved = null;
-    this.requests.fail(this.requests.writes);
   }
 
   #resolveBatch({ writer }: Batch, { outcome }: Reply): void {

@@ -44,7 +44,6 @@ export class PostgresBackend implements Backend, Session {
   readonly witness: Witness;
   readonly lanes: readonly [reading: Lane, writing: Lane];
   readonly insertStatement: string | undefined;
-  readOnly: Error | null = null;
   clockBaseMs: number | null = null;
   outage: string | null = null;
   readonly #host: PostgresHost;
@@ -165,7 +164,9 @@ export class PostgresBackend implements Backend, Session {
   }
 
   #failures(): Error[] {
-    return [this.readOnly, ...this.lanes.map(({ outage }) => outage)].filter((error) => error !== null);
+    return [...this.lanes.map(({ outage }) => outage), ...this.lanes.map(({ refusals }) => refusals.reason)].filter(
+      (error) => error !== null,
+    );
   }
 
   #limitsOf({ timeoutMs = TIMEOUT_MS_DEFAULT, isUrgent = false }: BackendOptions = {}): Limits {

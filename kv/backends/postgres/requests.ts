@@ -22,6 +22,13 @@ export type RowsRequest = Request<PageRequest, readonly Row[]>;
 
 const BATCH_BYTES = 1 << 20;
 const PAGES_MAX = 64;
+/** The tombstone of a bucket's key and a lease are smaller. */
+const SMALL_BYTES = 512;
+
+/** Whether a write may add a row or a large value. Other writes usually fit into the free part of their page. */
+export function needsRoom({ bytes, expected }: Write): boolean {
+  return bytes !== null && (expected <= 0 || bytes.length > SMALL_BYTES);
+}
 
 export class Requests {
   /** A request stays in its set until it is settled. */
@@ -38,10 +45,6 @@ export class Requests {
     this.#errorFor = errorFor;
   }
 
-  get isEmpty(): boolean {
-    return this.writes.size + this.reads.size + this.pages.size === 0;
-  }
-
   add<Input, Output>(
     queue: Set<Request<Input, Output>>,
     input: Input,
@@ -52,13 +55,13 @@ export class Requests {
   }
 
   /** The oldest writes that fit into a batch, one per register, in the order of their ids. */
-  nextWrites(): WriteRequest[] {
+  nextWrites(mayGrow: boolean): WriteRequest[] {
     const taken = new Map<SortKey, WriteRequest>();
     let bytes = 0;
     for (const request of this.writes) {
       if (taken.size >= ROWS_MAX || bytes >= BATCH_BYTES) break;
       const { id, key, bytes: value } = request.input;
-      if (taken.has(id)) continue;
+      if (taken.has(id) || (!mayGrow && needsRoom(request.input))) continue;
       taken.set(id, request);
       bytes += key.length + (value?.length ?? 0);
     }

@@ -6,23 +6,29 @@ import { hasCode } from '../../../runtime/index.ts';
 import { externalError } from '../buckets/error-messages.ts';
 import type { Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
-import { FUNCTIONS } from './functions.ts';
+import { FUNCTIONS, REVISION } from './functions.ts';
+import { PROTECT_SCHEMA, protectFunctions } from './privileges.ts';
 import type { PostgresSettings } from './settings.ts';
 import { quoteName, quoteText } from './sql.ts';
 import { FORMAT, POSTGRES_SCHEMA, SEQUENCE, TABLES } from './tables.ts';
 
+/** Other tools manage `public`: data APIs serve its tables, and ORMs drop those that they do not know. */
+const DEFAULT_SCHEMA = 'quorate';
 /** The key of an advisory lock: "quorate" in ASCII. */
 const SETUP_LOCK = 0x71756f72617465n;
 /** The first of the two keys of a namespace's advisory lock: "quor" in ASCII. */
 const NAMESPACE_LOCK = 0x71756f72;
 const NO_PRIVILEGE = '42501';
 /** The tables of format 1, which a migration empties. */
-const FORMER_TABLES = ['quorate_registers', 'quorate_writers'];
+export const FORMER_TABLES: readonly string[] = ['quorate_registers', 'quorate_writers'];
 const FUNCTION_NAMES: readonly string[] = FUNCTIONS.match(/(?<=^CREATE OR REPLACE FUNCTION )\w+/gm) ?? [];
 
 /** A schema that has quorate's tables. */
 interface Found {
   readonly name: string;
+  /** Whether the tables have the present format. */
+  readonly hasFormat: boolean;
+  /** Whether nothing is missing, and the functions have the present revision. */
   readonly isCurrent: boolean;
   readonly formerTables: readonly string[];
   readonly isOnPath: boolean;
@@ -77,12 +83,12 @@ export async function prepareSchema(
   if (
     intent === 'open' &&
     own?.isGranted === true &&
-    !(own.isCurrent && (await hasNamespace(query, own, namespace, FORMAT)))
+    !(own.hasFormat && (await hasNamespace(query, own, namespace, FORMAT)))
   )
     throw externalError('store_outdated', { backend: 'postgres', namespace });
-  if (own === undefined) await assertNotInUse(query, found[0], schema, namespace);
+  if (own === undefined) await assertNotInUse(query, found, schema, namespace);
   else if (settings.schema === null && settings.searchPath === null) await assertNotMoved(query, found, own, namespace);
-  if (own?.isCurrent !== true) await createTables(query, schema, grant);
+  if (own?.isCurrent !== true) await createTables(query, schema, grant, own === undefined);
   else if (!own.isGranted) throw postgresError('postgres_not_granted', { schema, sql: grant });
   await query(intent === 'try' ? 'ROLLBACK' : 'COMMIT');
   return schema;
@@ -104,24 +110,26 @@ async function findTables(query: Query): Promise<Found[]> {
   const required = [...TABLES, SEQUENCE, ...FUNCTION_NAMES];
   const privileges = ['SELECT', 'INSERT', 'UPDATE', 'DELETE'].map((one) => `has_table_privilege(oid, '${one}')`);
   const rows = await query<Record<string, string | null>>(
-    `SELECT nspname::text AS name, string_agg(object, ' ') AS objects,
+    `SELECT nspname::text AS name, string_agg(object, ' ') AS objects, min(revision)::text AS revision,
        array_position(current_schemas(false), nspname)::text AS position,
        bool_and(has_schema_privilege(n.oid, 'USAGE') AND granted)::text AS granted
      FROM pg_namespace n JOIN (
-       SELECT relnamespace AS oid, relname AS object, relkind = 'r' AS is_table,
+       SELECT relnamespace AS oid, relname AS object, relkind = 'r' AS is_table, NULL::integer AS revision,
          CASE relkind WHEN 'S' THEN has_sequence_privilege(oid, 'USAGE') ELSE ${privileges.join(' AND ')} END AS granted
        FROM pg_class WHERE relkind IN ('r', 'S') AND relname = ANY ('{${[...TABLES, SEQUENCE, ...FORMER_TABLES].join()}}')
        UNION ALL
-       SELECT pronamespace, proname, false, has_function_privilege(oid, 'EXECUTE')
+       SELECT pronamespace, proname, false,
+         coalesce(substring(prosrc FROM 'revision constant integer := ([0-9]+)')::integer, 0), has_function_privilege(oid, 'EXECUTE')
        FROM pg_proc WHERE proname = ANY ('{${FUNCTION_NAMES.join()}}')
      ) objects USING (oid)
      GROUP BY nspname HAVING bool_or(is_table) ORDER BY array_position(current_schemas(false), nspname), nspname`,
   );
-  return rows.map(({ name, objects, position, granted }) => {
+  return rows.map(({ name, objects, revision, position, granted }) => {
     const names = String(objects).split(' ');
     return {
       name: String(name),
-      isCurrent: required.every((one) => names.includes(one)),
+      hasFormat: TABLES.every((one) => names.includes(one)),
+      isCurrent: required.every((one) => names.includes(one)) && Number(revision) >= REVISION,
       formerTables: FORMER_TABLES.filter((one) => names.includes(one)),
       isOnPath: position !== null,
       isGranted: granted === 'true',
@@ -130,29 +138,35 @@ async function findTables(query: Query): Promise<Found[]> {
 }
 
 /**
- * Unless the application names a schema, all roles use the only schema that has the tables. Among several, only
- * `public` can be the default, because the search paths of two roles may lead to different ones.
+ * Unless the application names a schema, all roles use the only schema that has the tables. Among several, the default
+ * is `public`, where earlier versions created the store, or else `quorate`. The search paths of two roles may lead to
+ * different schemas, so they must not decide.
  */
 function choose(found: readonly Found[], { schema, searchPath }: PostgresSettings, current: string | null): string {
   if (schema !== null) return schema;
   const [first] = found;
-  if (first === undefined || (searchPath !== null && !first.isOnPath)) {
-    if (current === null) throw postgresError('postgres_no_schema', {});
-    return current;
+  if (searchPath !== null) {
+    const chosen = first?.isOnPath === true ? first.name : current;
+    if (chosen === null) throw postgresError('postgres_no_schema', {});
+    return chosen;
   }
-  if (searchPath !== null || found.length === 1 || (first.isOnPath && first.name === 'public')) return first.name;
-  throw postgresError('postgres_several_schemas', { schemas: found.map(({ name }) => name).join(', ') });
+  if (first === undefined) return DEFAULT_SCHEMA;
+  if (found.length === 1 || (first.isOnPath && first.name === 'public')) return first.name;
+  const names = found.map(({ name }) => name);
+  if (names.includes(DEFAULT_SCHEMA) && !names.includes('public')) return DEFAULT_SCHEMA;
+  throw postgresError('postgres_several_schemas', { schemas: names.join(', ') });
 }
 
-/** Refuses to start empty if the same URL without `schema` leads to data. Version 0.1.0 ignored that parameter. */
-async function assertNotInUse(
-  query: Query,
-  first: Found | undefined,
-  schema: string,
-  namespace: string,
-): Promise<void> {
-  if (first?.isOnPath === true && (await hasNamespace(query, first, namespace)))
-    throw postgresError('postgres_other_schema', { namespace, schema, other: first.name });
+/**
+ * Refuses to start empty if the same URL without `schema` leads to data. Version 0.1.0 ignored that parameter. New
+ * tables in `public` are refused beside any default store, because they would become the default in its place.
+ */
+async function assertNotInUse(query: Query, found: readonly Found[], schema: string, namespace: string): Promise<void> {
+  if (schema === 'public' && found.some(({ name }) => name === DEFAULT_SCHEMA))
+    throw postgresError('postgres_second_store', { other: DEFAULT_SCHEMA });
+  for (const other of found.filter(({ name, isOnPath }, i) => name === DEFAULT_SCHEMA || (i === 0 && isOnPath)))
+    if (await hasNamespace(query, other, namespace))
+      throw postgresError('postgres_other_schema', { namespace, schema, other: other.name });
 }
 
 /** The same URL led to another schema for as long as that was the only one with the tables. */
@@ -174,11 +188,15 @@ async function hasNamespace(
   return isGranted && (await query(sql)).length > 0;
 }
 
-async function createTables(query: Query, schema: string, grant: string): Promise<void> {
+async function createTables(query: Query, schema: string, grant: string, isNew: boolean): Promise<void> {
   // Even with IF NOT EXISTS, CREATE SCHEMA needs a privilege that few roles have.
   const existing = await query(`SELECT FROM pg_namespace WHERE nspname = ${quoteText(schema)}`);
-  const create = existing.length > 0 ? '' : `CREATE SCHEMA ${quoteName(schema)};\n`;
-  const sql = `${create}SET LOCAL search_path = ${quoteName(schema)};\n${POSTGRES_SCHEMA}`;
+  const enter = `SET LOCAL search_path = ${quoteName(schema)};\n`;
+  const sql = [
+    existing.length > 0 ? enter : `CREATE SCHEMA ${quoteName(schema)};\n${enter}${PROTECT_SCHEMA}`,
+    POSTGRES_SCHEMA,
+    isNew ? protectFunctions(FUNCTION_NAMES) : '',
+  ].join('');
   await query(sql).catch((error: unknown) => {
     // A schema that the role may not use is left out of the search path, which gives the code of a missing schema.
     const { cause } = error as Error;

@@ -103,7 +103,7 @@ export class RedisBackend implements Backend {
   }
 
   get outage(): string | null {
-    return this.#membership.outage;
+    return this.#membership.outage ?? this.#membership.writeOutage;
   }
 
   get refusal(): Error | null {
@@ -206,8 +206,10 @@ export class RedisBackend implements Backend {
       const settled = await this.#proposer.run(sized(create({ deadlineMs, isUrgent }), bytes));
       if (settled.kind === 'ok' || settled.kind === 'applied') return settled;
       if (settled.kind === 'unknown' || settled.kind === 'lost') {
-        const { code, message, details } = renderError(REDIS_ERRORS, 'redis_unknown_outcome', {});
-        throw new StoreError(code, 'unknown', message, { details });
+        const { code, message, details } = renderError(REDIS_ERRORS, 'redis_unknown_outcome', {
+          detail: this.outage ?? '',
+        });
+        throw new StoreError(code, 'unknown', message.trim(), { details });
       }
       await this.#pause(deadlineMs);
     }

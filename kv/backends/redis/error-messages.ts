@@ -32,6 +32,8 @@ export const REDIS_ERRORS = {
     '<address> holds the data of another store with this namespace. Check the address, or empty the server.',
   ],
   redis_failed: ['no_quorum', '<address> is unavailable: <why>'],
+  redis_full: ['no_quorum', '<address> has reached maxmemory (OOM). Delete keys, or raise maxmemory.'],
+  redis_cannot_save: ['no_quorum', '<address> cannot write to its disk (MISCONF). Free disk space, and read its log.'],
   redis_silent: ['no_quorum', '<address> does not answer.'],
   redis_not_voting: ['no_quorum', '<address> is new, was restarted or lost its data, and does not vote yet.'],
   redis_rolled_back: [
@@ -41,6 +43,7 @@ export const REDIS_ERRORS = {
 
   // The state of the store. <detail> lists the states of the servers.
   redis_no_quorum: ['no_quorum', 'Fewer than a quorum of the Redis servers can vote. <detail>'],
+  redis_writes_refused: ['no_quorum', 'Fewer than a quorum of the Redis servers accept writes. <detail>'],
   redis_bootstrapping: ['no_quorum', 'The first start needs all Redis servers. <detail>'],
   redis_recovering: ['no_quorum', 'Too many Redis servers have restarted, so recovery needs all of them. <detail>'],
   redis_urls_disagree: ['no_quorum', 'Most of the Redis URLs do not belong to one store. Check the URLs. <detail>'],
@@ -59,8 +62,14 @@ export const REDIS_ERRORS = {
   ],
 
   // Operations
-  redis_not_applied: ['no_quorum', 'The Redis servers did not answer in time. Nothing was changed. <detail>'],
-  redis_unknown_outcome: ['unknown', 'The Redis servers did not confirm the change. It may have taken effect.'],
+  redis_not_applied: [
+    'no_quorum',
+    'The Redis servers did not serve the request in time. Nothing was changed. <detail>',
+  ],
+  redis_unknown_outcome: [
+    'unknown',
+    'The Redis servers did not confirm the change. It may have taken effect. <detail>',
+  ],
 
   // Adding and removing servers
   redis_mode_only: ['badarg', '<operation> needs a node that was started with the redis option.'],

@@ -67,6 +67,8 @@ export class Membership {
   config: Config | null = null;
   voters: readonly RedisAcceptor[] = [];
   outage: string | null = redisError('redis_no_quorum', { detail: '' }).message;
+  /** Set while a quorum votes, but fewer servers accept writes. */
+  writeOutage: string | null = null;
   readonly #host: RedisHost;
   readonly #pool: ServerPool;
   readonly #listener: MembershipListener;
@@ -229,8 +231,14 @@ export class Membership {
     }
     if (config !== null) this.#listener.onView(config, voters, this.#acceptorsOf(config));
     const outage = hasQuorum ? null : this.#describeOutage();
-    if (outage === this.outage) return;
+    const accepting = this.voters.filter(({ server }) => server.refusal === null);
+    const isRefused = hasQuorum && accepting.length < quorumSize(config.size);
+    const writeOutage = isRefused
+      ? redisError('redis_writes_refused', { detail: this.#describeProblems() }).message
+      : null;
+    if (outage === this.outage && writeOutage === this.writeOutage) return;
     this.outage = outage;
+    this.writeOutage = writeOutage;
     if (this.#isStarted) this.#host.onOutageChange();
   }
 
@@ -326,12 +334,14 @@ export class Membership {
 
   #warnOfLastingProblems(): void {
     const nowMs = this.#host.env.now();
-    const problems = (this.outage === null ? this.#problems() : []).map(({ message: problem }) => {
-      const sinceMs = this.#problemsSinceMs.get(problem) ?? nowMs;
-      if (nowMs - sinceMs < WARN_AFTER_MS) return [problem, sinceMs] as const;
-      this.#host.warn(problem);
-      return [problem, Infinity] as const;
-    });
+    const problems = ((this.outage ?? this.writeOutage) === null ? this.#problems() : []).map(
+      ({ message: problem }) => {
+        const sinceMs = this.#problemsSinceMs.get(problem) ?? nowMs;
+        if (nowMs - sinceMs < WARN_AFTER_MS) return [problem, sinceMs] as const;
+        this.#host.warn(problem);
+        return [problem, Infinity] as const;
+      },
+    );
     this.#problemsSinceMs = new Map(problems);
   }
 

@@ -58,8 +58,9 @@ export class Outbox {
     while (batch.length > 0) {
       const requests = batch.map(({ encoded }) => encoded).join('');
       const args = [progress.expectedOf(address), this.#context.witness(), requests];
-      const answer = (await this.#acceptor.tryRun('vote', args)) as [string, string[][], string] | null;
+      const answer = (await this.#acceptor.tryRun('vote', args)) as [string, string[][], string, string] | null;
       if (answer !== null) progress.onVote(address, answer[2]);
+      if (answer?.[3]) this.#acceptor.server.noteLackOfRoom(answer[3]);
       const [clock, replies] = answer ?? [0, batch.map(() => ['inactive'])];
       for (const [i, { request }] of batch.splice(0, replies.length).entries()) {
         const reply = decodeReply(replies[i] ?? [], { from, epoch, ballot: request.ballot, clock: Number(clock) });

@@ -41,6 +41,8 @@ const FORMAT_FIELDS = `'format', '${FORMAT}', 'config', '${OLD_VERSION_STOP}'`;
 const PAGE_BYTES = 1 << 20;
 /** Keys may be large, so a script takes only this many from the index before it checks their size. */
 const MEMBERS_AT_ONCE = 32;
+/** A value may grow to this size on a full server. A lease grows a little, because its cell names its last writers. */
+const SMALL_BYTES = 1024;
 /** A snapshot that has not been read for this long is dropped. */
 const SNAPSHOT_IDLE_MS = 60_000;
 
@@ -66,6 +68,17 @@ local function distrustIfBehind(seen)
   local isBehind = startsWith(seen, session) and seen > session .. epoch .. writes
   if isBehind and redis.call('HDEL', HASH, 'run') == 1 then redis.call('HDEL', HASH, 'claim') end
   return isBehind
+end
+
+-- Redis checks maxmemory only at the first write of a script, and never for HDEL. No field has an empty name.
+local function allowWhenFull() redis.call('HDEL', HASH, '') end
+-- Returns why the server has no room in memory or on its disk, or nil. HSETNX changes no field that exists.
+local function testWrite(field, value)
+  local reply = redis.pcall('HSETNX', HASH, field, value)
+  if type(reply) ~= 'table' then return nil end
+  if string.find(reply.err, 'OOM ') then allowWhenFull()
+  elseif not string.find(reply.err, 'MISCONF ') then redis.call('HSETNX', HASH, field, value) end
+  return reply.err
 end
 
 local function indexState()
@@ -138,8 +151,8 @@ end
 `;
 
 /**
- * Handles a batch of requests, and returns the clock, one reply for each request that fitted into the page, and the
- * progress. ARGV: id, epoch, the session and progress that the caller has seen, the new value of `witnessed`, and the
+ * Handles a batch of requests, and returns the clock, one reply for each request that fitted into the page, the
+ * progress, and why requests were refused, if any were. A refused request is ignored, like a lost message. ARGV: id, epoch, the session and progress that the caller has seen, the new value of `witnessed`, and the
  * requests. They are one argument, because a client's cost is mostly per argument. Each begins with its kind, two
  * ballots and three sizes, which are those of its key, its position in the index and its content.
  */
@@ -202,6 +215,19 @@ function handle.purge(field, text, ballot, position, above)
   return {}
 end
 
+local isTested, problem, refusal = false, nil, ''
+-- A server without memory accepts what adds no key and enlarges no value, so deletes and lease renewals continue. It
+-- also completes a write that it has promised, because otherwise the key could stay half written and unreadable.
+local function isRefused(kind, text, content)
+  if kind == 'read' then return false end
+  if not isTested then isTested, problem = true, testWrite('member', id) end
+  if not problem then return false end
+  if not string.find(problem, 'OOM ') then return true end
+  if not text then return kind == 'prepare' or kind == 'accept' end
+  local stored = string.sub(text, 130)
+  return startsWith(content, '1') and stored ~= '' and #content > math.max(#stored, ${SMALL_BYTES})
+end
+
 local requests, at, replies, bytes = ARGV[5], 1, {}, 0
 local function take(size)
   at = at + tonumber(size)
@@ -214,7 +240,9 @@ while at <= #requests do
   local field = 'k' .. take(keySize)
   local position = take(positionSize)
   local text = redis.call('HGET', HASH, field)
-  replies[#replies + 1] = handle[kind](field, text, ballot, position, second, take(contentSize))
+  local content = take(contentSize)
+  if isRefused(kind, text, content) then replies[#replies + 1], refusal = {}, problem
+  else replies[#replies + 1] = handle[kind](field, text, ballot, position, second, content) end
   bytes = bytes + #(text or '')
   if bytes >= ${PAGE_BYTES} then break end
 end
@@ -223,7 +251,7 @@ if hasWritten then
   writes = string.format('%016d', tonumber(writes) + 1)
   redis.call('HSET', HASH, 'writes', writes, 'witnessed', ARGV[4])
 end
-return { clock, replies, epoch .. writes }
+return { clock, replies, epoch .. writes, refusal }
 `;
 
 /**
@@ -328,6 +356,7 @@ return 'ok'
  */
 const SNAPSHOT = `${AS_MEMBER}
 local step, own = ARGV[3], run .. ARGV[4]
+allowWhenFull()
 if step == 'hold' then
   if not isComplete or indexState() ~= '${INDEX_BUILT}' then return false end
   dropSnapshot()
@@ -351,6 +380,7 @@ return entries
 /** Raises the low-water mark. ARGV: id, epoch, the ballot. */
 const RAISE = `${AS_MEMBER}
 if not isVoter then return false end
+allowWhenFull()
 floor = maxLowWater(floor, ARGV[3])
 observe(floor)
 saveClockAndFloor()
@@ -359,6 +389,7 @@ return 'ok'
 
 /** Ends a state transfer or the bootstrap. ARGV: id, epoch. */
 const COMPLETE = `${AS_MEMBER}
+allowWhenFull()
 redis.call('HSET', HASH, 'synced', epoch)
 return 'ok'
 `;
@@ -373,12 +404,13 @@ local state = redis.call('HMGET', HASH, 'id', 'run', 'synced', head[1] and 'conf
   NEXT_CONFIG, 'witnessed', 'clock')
 -- A claim from another run may come from a backup, and may have been used since.
 local claim = startsWith(state[5], run) and state[5] or run .. ARGV[1]
-if claim ~= state[5] or ARGV[2] == '1' then redis.call('HSET', HASH, 'claim', claim) end
+local refusal = testWrite('claim', claim)
+if claim ~= state[5] or (ARGV[2] == '1' and not refusal) then redis.call('HSET', HASH, 'claim', claim) end
 if not indexState() and id then markIndex(ARGV[1]) end
 local function flag(is) return is and '1' or '' end
 return { run, claim, id or state[1] or '', state[3] or '0', state[4] or '', flag(state[2] == run),
   flag(#(state[6] or '') > 129), flag(state[1]), session, epoch .. writes, resumedAt, state[7] or '{}',
-  string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', microseconds() }
+  string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', microseconds(), refusal or '' }
 `;
 
 /**
@@ -396,6 +428,7 @@ if startsWith(claim, run) and startsWith(ARGV[1], claim .. '@') and (not id or t
 elseif id ~= ARGV[1] or not isTrusted or epoch >= ARGV[2] then
   return false
 end
+allowWhenFull()
 redis.call('HSET', HASH, 'epoch', ARGV[2], 'configuration', ARGV[3], 'toVote', ARGV[4], 'toBeComplete', ARGV[5])
 redis.call('HDEL', HASH, NEXT_CONFIG)
 return 'ok'
@@ -404,6 +437,7 @@ return 'ok'
 /** Continues with the data that survived a restart. ARGV: id, and the run id, since a later run may have other data. */
 const TRUST = `${PRELUDE}
 if id ~= ARGV[1] or run ~= ARGV[2] or redis.call('HGET', HASH, 'run') == run then return false end
+allowWhenFull()
 redis.call('HSET', HASH, 'resumedAt', epoch .. writes)
 redis.call('HSET', HASH, 'run', run)
 return 'ok'

@@ -59,7 +59,7 @@ export class ServerPool {
 
   /** Returns why the server at this address cannot be used, or null. */
   problemOf(address: string, config: Config | null): Error | null {
-    const { status, failure } = this.get(address);
+    const { status, failure, refusal } = this.get(address);
     if (status === null) return failure;
     const statuses = this.statuses();
     const member = config?.members.find(({ name }) => name === address);
@@ -67,7 +67,7 @@ export class ServerPool {
       const [first] = [...statuses].find(([, { run }]) => run === status.run) ?? [];
       return first === address ? null : redisError('redis_duplicate', { address });
     }
-    if (votersOf(statuses, config).includes(member)) return null;
+    if (votersOf(statuses, config).includes(member)) return refusal;
     const role = roleOf(member, statuses, config);
     if (role === 'foreign') return redisError('redis_foreign_data', { address });
     return redisError(role === 'duplicate' ? 'redis_duplicate' : 'redis_not_voting', { address });

@@ -1,12 +1,13 @@
-/** The connections to one Redis server, and its last known status. After any error they are closed and opened again. */
-import type { Env } from '../../../runtime/index.ts';
+/** The connections to one Redis server, and its last known status. They are closed and opened again after any error but a lack of room. */
+import { hasCode, type Env } from '../../../runtime/index.ts';
 import { messageOf } from '../../../runtime/internal.ts';
 import type { Inbox } from '../backend.ts';
+import { Backoff } from '../backoff.ts';
 import type { Client } from './clients.ts';
 import { redisError } from './error-messages.ts';
 import type { Progress } from './progress.ts';
 import { SCRIPTS, type ScriptName } from './scripts.ts';
-import { checkSettings, failureOf } from './settings.ts';
+import { checkSettings, failureOf, lackOfRoom } from './settings.ts';
 import { decodeStatus, type Status } from './status.ts';
 
 /** A connection with commands in flight is closed after this time without any reply. */
@@ -21,7 +22,7 @@ export interface ServerContext {
   onMessage(message: string | null): void;
   /** Receives the messages on the channel of this node. */
   readonly inbox: Inbox | undefined;
-  /** Called when a server that was available has failed. */
+  /** Called when a server that was available has failed, or has begun to refuse writes. */
   onFailure(): void;
   /** Called when a server has continued from older data than it had, before it gets any further request. */
   onRollback(address: string): void;
@@ -42,6 +43,7 @@ export class RedisServer {
   #clients: readonly Client[] = [];
   /** The reject function of each command in flight. */
   readonly #inFlight: Set<(error: Error) => void> = new Set();
+  readonly #backoff: Backoff;
   #progressAtMs = 0;
   #isPolling = false;
 
@@ -49,11 +51,27 @@ export class RedisServer {
     this.address = address;
     this.failure = redisError('redis_silent', { address });
     this.#context = context;
+    this.#backoff = new Backoff(context.env);
     this.#name = `quorate:${context.namespace}`;
   }
 
   get commandsInFlight(): number {
     return this.#inFlight.size;
+  }
+
+  /** Why the server has recently refused a write or a connection, or null. */
+  get refusal(): Error | null {
+    return this.#backoff.reason;
+  }
+
+  /** Returns the error if the reply says that the server has no room, and otherwise null. */
+  noteLackOfRoom(reply: string): Error | null {
+    const error = lackOfRoom(this.address, reply);
+    if (error === null) return null;
+    const isNew = this.refusal === null;
+    this.#backoff.onRefused(error);
+    if (isNew) this.#context.onFailure();
+    return error;
   }
 
   /** Connects if necessary and updates `status`. It never rejects, and returns at once if a poll is in flight. */
@@ -62,7 +80,7 @@ export class RedisServer {
     const { address } = this;
     if (this.#inFlight.size > 0 && env.now() - this.#progressAtMs >= SILENCE_MS)
       this.#fail(redisError('redis_silent', { address }));
-    if (this.#isPolling) return;
+    if (this.#isPolling || (this.#clients.length === 0 && this.#backoff.waitMs > 0)) return;
     this.#isPolling = true;
     try {
       const isNew = this.#clients.length === 0;
@@ -74,6 +92,7 @@ export class RedisServer {
       this.clockBaseMs = status.systemMs - env.now();
       if (progress.onStatus(address, status)) this.#context.onRollback(address);
       if (this.#clients.length > 0) this.status = status;
+      this.noteLackOfRoom(status.refusal);
       if (isNew) this.#context.onMessage(null);
     } catch (error) {
       this.#fail(error);
@@ -152,7 +171,14 @@ export class RedisServer {
         if (this.#inFlight.delete(reject)) this.#progressAtMs = env.now();
         resolve(reply);
       };
-      start(client).then(onReply, (error: unknown) => this.#inFlight.has(reject) && this.#fail(error));
+      start(client).then(onReply, (error: unknown) => {
+        if (!this.#inFlight.has(reject)) return;
+        const refusal = this.noteLackOfRoom(messageOf(error));
+        if (refusal === null) return this.#fail(error);
+        this.#inFlight.delete(reject);
+        this.#progressAtMs = env.now();
+        reject(refusal);
+      });
     });
   }
 
@@ -160,6 +186,7 @@ export class RedisServer {
     const { address, status } = this;
     const clients = this.#clients;
     this.failure = failureOf(address, error);
+    if (clients.length > 0 && hasCode(this.failure, 'redis_settings')) this.#backoff.onRefused(this.failure);
     this.status = null;
     this.#clients = [];
     for (const client of clients) client.close();

@@ -19,6 +19,8 @@ const REFUSALS: readonly (readonly [pattern: RegExp, remedy: string])[] = [
     'Allow CONFIG GET, which shows whether the server syncs every write. If it is a managed service that cannot, use another mode',
   ],
   [/NOPERM|ACL failure|user executing the script/, 'Give the user the ACL from the Redis page of the manual'],
+  [/\bREADONLY /, 'Make it an independent server with REPLICAOF NO ONE'],
+  [/\bNOREPLICAS /, 'Set min-replicas-to-write to 0'],
   [/^DENIED/, 'Give the server a password'],
   [/\b(WRONGPASS|NOAUTH|AUTH)\b/, 'Check the user and the password in the URL'],
   [/DB index is out of range/, 'Check the number of the database in the URL'],
@@ -40,12 +42,18 @@ export async function checkSettings(address: string, send: (command: string[]) =
   }
 }
 
+/** Returns null unless the server has refused a write for lack of room. It still answers reads then. */
+export function lackOfRoom(address: string, reply: string): Error | null {
+  if (/\bOOM /.test(reply)) return redisError('redis_full', { address });
+  return /\bMISCONF /.test(reply) ? redisError('redis_cannot_save', { address }) : null;
+}
+
 /** Describes what a connection has failed with. The code is `redis_settings` if retrying cannot help. */
 export function failureOf(address: string, error: unknown): Error {
   if (error instanceof QuorateError) return error;
   // A refused connection to several IP addresses has a code, but no message.
   const why = plainText(messageOf(error) || String((error as { readonly code?: string }).code));
   const [, detail] = REFUSALS.find(([pattern]) => pattern.test(why)) ?? [];
-  if (detail === undefined) return redisError('redis_failed', { address, why });
+  if (detail === undefined) return lackOfRoom(address, why) ?? redisError('redis_failed', { address, why });
   return redisError('redis_refused', { address, why: why.replace(/[.\s]+$/, ''), detail });
 }

@@ -32,6 +32,8 @@ export interface Status {
   /** The highest round that the server has seen. It is the only sign of the writes of version 0.1.0. */
   readonly clock: string;
   readonly systemMs: number;
+  /** The error with which the server refuses writes for lack of memory or disk space. Empty if it accepts them. */
+  readonly refusal: string;
 }
 
 /** The statuses by address. Servers that are unavailable have no entry. */
@@ -58,5 +60,6 @@ export function decodeStatus(reply: readonly string[]): Status {
     index,
     clock,
     systemMs: Number(micros) / 1000,
+    refusal: reply[16] ?? '',
   };
 }

@@ -74,6 +74,9 @@ async function checkBackend(command: DoctorCommand, options: QuorateOptions, rep
       ...(instances.length === 0
         ? [ok('store', 'The store answers. No instance is running.')]
         : instances.flatMap(checkInstance)),
+      ...instances.flatMap(
+        ({ node, answer }) => answer?.waits.map((wait) => warning('store', `${node}: ${wait}`)) ?? [],
+      ),
     );
   }).catch((cause: unknown) => {
     const condition = (cause as QuorateError).details?.['condition'];

@@ -3,7 +3,18 @@ import { isLoopback } from '../../../runtime/internal.ts';
 
 export interface Finding {
   readonly check:
-    'mode' | 'reachability' | 'tls' | 'rights' | 'pooler' | 'replication' | 'persistence' | 'disk' | 'clock' | 'store';
+    | 'mode'
+    | 'reachability'
+    | 'tls'
+    | 'rights'
+    | 'exposure'
+    | 'pooler'
+    | 'replication'
+    | 'persistence'
+    | 'memory'
+    | 'disk'
+    | 'clock'
+    | 'store';
   readonly level: 'ok' | 'warning' | 'error';
   /** Unless the level is `ok`, it ends with the remedy. */
   readonly message: string;

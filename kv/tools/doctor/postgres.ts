@@ -10,16 +10,19 @@ import { BUSY, prepareSchema } from '../../backends/postgres/schema.ts';
 import type { PostgresSettings } from '../../backends/postgres/settings.ts';
 import { within } from '../../waiting.ts';
 import { checkClock, checkEncryption, error, ok, warning, type Finding } from './finding.ts';
+import { checkExposure } from './postgres-exposure.ts';
+import { checkReplication, RECEIVERS, type Receiver } from './postgres-replication.ts';
 
 const ANSWER_MS = 10_000;
 const VERSION_MIN = 13;
 /** Each instance needs two. */
 const CONNECTIONS_MIN = 10;
 
-type Facts = Record<'version' | 'fsync' | 'synchronous' | 'replicas' | 'free' | 'clock', string>;
+type Facts = Record<'version' | 'fsync' | 'neon' | 'synchronous' | 'receivers' | 'free' | 'clock', string>;
 
 const FACTS = `SELECT (current_setting('server_version_num')::int / 10000)::text AS version, current_setting('fsync') AS fsync,
-  current_setting('synchronous_standby_names') AS synchronous, (SELECT count(*) FROM pg_stat_replication)::text AS replicas,
+  current_setting('synchronous_standby_names') AS synchronous, (${RECEIVERS}) AS receivers,
+  (current_setting('neon.timeline_id', true) <> '')::text AS neon,
   (current_setting('max_connections')::int - (SELECT sum(numbackends) FROM pg_stat_database))::text AS free, ${CLOCK}::text AS clock`;
 
 export async function checkPostgres(
@@ -41,11 +44,9 @@ export async function checkPostgres(
             'A pooler forwards no notifications, so locks, watches and the relay can wait up to 500 ms longer. For the lowest latency, connect directly.',
           )
         : ok('pooler', 'The connection is direct, so notifications arrive at once.'),
-      facts.fsync === 'on'
-        ? ok('persistence', 'Postgres syncs its commits.')
-        : error('persistence', 'A power loss can destroy the database. Set fsync = on.'),
-      checkReplication(facts),
-      await checkRights(client.query, settings, host.namespace),
+      checkPersistence(facts),
+      checkReplication(facts.synchronous, JSON.parse(facts.receivers) as Receiver[]),
+      ...(await checkRights(client.query, settings, host.namespace)),
     ];
   } catch (cause) {
     const why = describeFailure(cause as Error);
@@ -71,31 +72,23 @@ function checkCapacity({ version, free }: Facts): Finding {
   );
 }
 
-function checkReplication({ synchronous, replicas }: Facts): Finding {
-  if (synchronous === '')
-    return replicas === '0'
-      ? ok('replication', 'No replica is connected.')
-      : warning(
-          'replication',
-          'The replicas are asynchronous, so a failover can lose acknowledged writes. Set synchronous_standby_names.',
-        );
-  return replicas === '0'
-    ? error(
-        'replication',
-        'Commits wait for a synchronous standby, and none is connected. Start it, or clear synchronous_standby_names.',
-      )
-    : ok('replication', 'Commits wait for a synchronous standby.');
+function checkPersistence({ fsync, neon }: Facts): Finding {
+  if (neon === 'true') return ok('persistence', 'Neon makes commits durable in its storage, and needs no fsync.');
+  return fsync === 'on'
+    ? ok('persistence', 'Postgres syncs its commits.')
+    : error('persistence', 'A power loss can destroy the database. Set fsync = on.');
 }
 
-async function checkRights(query: Query, settings: PostgresSettings, namespace: string): Promise<Finding> {
+async function checkRights(query: Query, settings: PostgresSettings, namespace: string): Promise<Finding[]> {
   try {
-    return ok(
-      'rights',
-      `The user can use or create the tables in the schema ${await prepareSchema(query, settings, namespace, 'try')}.`,
-    );
+    const schema = await prepareSchema(query, settings, namespace, 'try');
+    return [
+      ok('rights', `The user can use or create the tables in the schema ${schema}.`),
+      ...(await checkExposure(query, schema)),
+    ];
   } catch (cause) {
-    if (cause === BUSY) return warning('rights', 'An instance is preparing the tables. Run the command again.');
+    if (cause === BUSY) return [warning('rights', 'An instance is preparing the tables. Run the command again.')];
     // A refusal may contain lines of SQL to paste.
-    return error('rights', cause instanceof QuorateError ? cause.message : describeFailure(cause as Error));
+    return [error('rights', cause instanceof QuorateError ? cause.message : describeFailure(cause as Error))];
   }
 }

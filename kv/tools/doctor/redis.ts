@@ -6,9 +6,10 @@ import { redisError } from '../../backends/redis/error-messages.ts';
 import { checkSettings, failureOf } from '../../backends/redis/settings.ts';
 import { ServerUrls } from '../../backends/redis/urls.ts';
 import { within } from '../../waiting.ts';
-import { checkClock, checkEncryption, error, ok, type Finding } from './finding.ts';
+import { checkClock, checkEncryption, error, ok, warning, type Finding } from './finding.ts';
 
 const ANSWER_MS = 5000;
+const MEMORY_SHARE_MAX = 0.9;
 
 export async function checkRedis(
   given: readonly string[],
@@ -37,7 +38,7 @@ async function checkServer(client: Client, address: string, namespace: string, r
   await client.connect();
   await checkSettings(address, (command) => client.send(command));
   const name = `quorate:${namespace}`;
-  const script = "redis.call('HLEN', KEYS[1]) redis.call('ZCARD', KEYS[2]) return redis.call('INFO', 'server')";
+  const script = "redis.call('HLEN', KEYS[1]) redis.call('ZCARD', KEYS[2]) return redis.call('INFO')";
   const info = String(await client.send(['EVAL', script, '2', name, `${name}:$index`]));
   const clock = checkClock(address, Number(/server_time_usec:(\d+)/.exec(info)?.[1]) / 1000 - realEnv.systemTime());
   await client.subscribe(name, () => undefined);
@@ -46,9 +47,23 @@ async function checkServer(client: Client, address: string, namespace: string, r
   runs.add(run);
   const { hostname, protocol } = new URL(address);
   return [
-    ok('persistence', `${address} syncs every write, and evicts nothing.`),
+    /^(?:rdb_last_bgsave|aof_last_write)_status:err/m.test(info)
+      ? error('persistence', redisError('redis_cannot_save', { address }).message)
+      : ok('persistence', `${address} syncs every write, and evicts nothing.`),
+    checkMemory(address, info),
     ok('rights', `The user may run scripts and subscribe on ${address}.`),
     checkEncryption(address, hostname, protocol === 'rediss:', 'use a rediss:// URL'),
     clock,
   ];
+}
+
+function checkMemory(address: string, info: string): Finding {
+  const bytesOf = (field: string): number => Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(info)?.[1] ?? 0);
+  const limit = bytesOf('maxmemory');
+  if (limit === 0) return ok('memory', `${address} has no memory limit.`);
+  const share = (bytesOf('used_memory') - bytesOf('mem_not_counted_for_evict')) / limit;
+  if (share >= 1) return error('memory', redisError('redis_full', { address }).message);
+  const usage = `${address} uses ${Math.floor(100 * share)}% of maxmemory`;
+  if (share < MEMORY_SHARE_MAX) return ok('memory', `${usage}.`);
+  return warning('memory', `${usage}, and refuses writes at the limit. Delete keys, or raise maxmemory.`);
 }

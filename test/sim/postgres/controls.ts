@@ -26,7 +26,7 @@ export const POSTGRES_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('version-before-lock', '3: a write takes its version after it has locked the row', 'batches', [
     SQL,
-    'row.version = base + this.#nextValue();',
+    'row.version = Math.max(nextVersion(), current.version + 1);',
     '',
   ]),
   control('purges-at-once', '3: a deleted register keeps its row for longer than a batch can run', 'batches', [
@@ -43,6 +43,11 @@ export const POSTGRES_CONTROLS: readonly ClusterControl[] = [
     SQL,
     '!isNext || isLate',
     'isLate',
+  ]),
+  control('trusts-sequence', '5: a version is above that of its row, whatever the sequence says', 'tampering', [
+    SQL,
+    'current.version + 1',
+    '0',
   ]),
   control('batch-unresolved', 'a batch whose reply was lost is resolved before its writes are answered', 'batches', [
     `${BACKEND}/lane`,

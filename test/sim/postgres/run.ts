@@ -18,6 +18,8 @@ export interface PostgresSpec {
   readonly faults: readonly number[];
   /** Whether the server is replaced by a standby that lacks the latest commits. */
   readonly failsOver: boolean;
+  /** Whether the sequence is set back, and the server refuses writes at times. */
+  readonly tampers?: boolean;
 }
 
 const INSTANCES = 4;
@@ -64,6 +66,8 @@ class Run {
       void this.postgres.plannedStallsMs.push(random.chance(0.5) ? random.between(1500, 2400) : random.between(0, 400));
     for (let i = random.below(12); i > 0; i--) this.clockwork.after(random.between(0, BUSY_MS), stall);
     if (spec.failsOver) this.#planFailover();
+    for (let i = spec.tampers === true ? 8 : 0; i > 0; i--)
+      this.clockwork.after(random.between(0, BUSY_MS), () => this.#tamper());
   }
 
   fail(error: Error): void {
@@ -145,6 +149,15 @@ class Run {
       life.freeze();
       this.clockwork.after(this.random.between(0, 4000), () => life.thaw());
     }
+  }
+
+  #tamper(): void {
+    const { clockwork, random } = this;
+    const { server } = this.postgres;
+    server.tables.setSequence((value) => random.pick([0, Math.max(0, value - random.below(30))]));
+    server.refuses = random.pick([null, 'batch', 'upkeep'] as const);
+    this.journal.note(clockwork.nowMs, -1, 'tampering', String(server.refuses));
+    clockwork.after(random.between(0, 300), () => (server.refuses = null));
   }
 
   #planFailover(): void {

@@ -20,4 +20,9 @@ export const POSTGRES_SCENARIOS: readonly Scenario[] = [
     faults: [0, 0.03, 0.1, 0.3],
     failsOver: true,
   }),
+  createScenario('tampering', 'another tool sets the sequence back, and the server refuses parts of exchanges', {
+    faults: [0, 0.03, 0.1],
+    failsOver: false,
+    tampers: true,
+  }),
 ];

@@ -8,7 +8,7 @@ import type { VirtualClock } from '../../../kv/tools/testing/virtual-clock.ts';
 import type { System } from '../cluster/system.ts';
 import { Violation } from '../invariants.ts';
 import type { StoredRow, Tables } from './tables.ts';
-import { Transaction } from './transaction.ts';
+import { Transaction, type Steps } from './transaction.ts';
 
 /** What the server needs of a simulation. */
 export interface Surroundings {
@@ -30,6 +30,8 @@ export class Server {
   readonly counts = { lockWaits: 0, lockTimeouts: 0, rollbacks: 0, serverRestarts: 0 };
   readonly tables: Tables;
   onCommit: ((row: StoredRow) => void) | null = null;
+  /** The part of each exchange that fails, as it does on a full disk. */
+  refuses: 'batch' | 'upkeep' | null = null;
   readonly #world: Surroundings;
   readonly #host: ServerHost;
   /** The function that aborts each running exchange. */
@@ -51,7 +53,7 @@ export class Server {
   /** Runs an exchange to its end, also if its client has gone. */
   execute(exchange: Exchange, onEnd: (result: Reply | Error) => void): void {
     const tx = new Transaction();
-    const steps = this.tables.exchange(tx, exchange);
+    const steps = this.#steps(tx, exchange);
     const end = (result: Reply | Error): void => {
       if (!this.#running.delete(end)) return;
       tx.waitsFor = null;
@@ -82,6 +84,17 @@ export class Server {
     this.counts.serverRestarts += 1;
     restore?.();
     this.tables.restart(isClean);
+  }
+
+  *#steps(tx: Transaction, exchange: Exchange): Steps<Reply | Error> {
+    const { tables } = this;
+    const { batch, follows, hintsAfter } = exchange;
+    yield* tables.write(tx, exchange);
+    if (this.refuses === 'batch' && batch !== null) return tables.refusal('batch');
+    yield* tx.commit();
+    if (this.refuses === 'upkeep' && (batch?.notifies === true || follows !== null || hintsAfter !== null))
+      return tables.refusal('upkeep');
+    return yield* tables.read(tx, exchange);
   }
 
   #wait(tx: Transaction, owner: Transaction, resume: () => void, abort: (error: Error) => void): void {

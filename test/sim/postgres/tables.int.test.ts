@@ -169,6 +169,8 @@ test('the simulated tables answer random exchanges as Postgres does', { skip: sk
     }
     seen.waits += Number(second.waits);
     seen.rollbacks += Number(committed.includes(false));
+    if (i % 7 === 0)
+      await a.query(`SELECT setval('quorate_versions', ${tables.setSequence((value) => 1 + random.below(value))})`);
     if (i % 15 === 0) await age(i % 90 === 0 ? 2 * WRITER_RETENTION : 2 * RETENTION);
   }
   for (const [what, count] of Object.entries(seen)) assert.ok(count >= 10, `only ${count} ${what}`);

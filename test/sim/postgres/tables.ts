@@ -6,6 +6,7 @@
 import {
   CLOCK_SKEW,
   HINTED_BATCHES_MAX,
+  Refused,
   RETENTION,
   WRITER_RETENTION,
   type Batch,
@@ -14,6 +15,7 @@ import {
   type Hints,
   type Outcome,
   type PageRequest,
+  type Part,
   type Reply,
   type Row,
   type StoreState,
@@ -98,14 +100,21 @@ export class Tables {
     const { writer, writes, isResolution, epoch } = batch;
     const clock = this.#host.clock();
     const found = tx.get(this.#namespaces, '') as Namespace;
-    const { base, server } = found.server?.isRunning === true ? found : yield* this.#recordChange(tx, clock);
+    const { server, ...namespace } = found.server?.isRunning === true ? found : yield* this.#recordChange(tx, clock);
+    const versionMin = this.#versionMin(tx, writer);
+    const isBehind = namespace.base + this.#nextValue() < versionMin;
+    const base = isBehind ? yield* this.#raiseBase(tx, versionMin, clock) : namespace.base;
     this.#sequence += batch.skipped;
     const hasWrites = !isResolution && writes.length > 0;
     yield;
-    const rows = hasWrites && epoch === server?.epoch ? yield* this.#apply(tx, writes, base) : [];
-    const version = base + this.#nextValue();
+    const rows = hasWrites && epoch === server?.epoch ? yield* this.#apply(tx, writes, base, versionMin) : [];
+    const version = Math.max(base + this.#nextValue(), versionMin, ...rows.map((row) => (row?.version ?? 0) + 1));
     const ids = writes.filter((_, i) => rows[i]?.bytes === null).map(({ id }) => id);
-    if (ids.length > 0) tx.set(this.#deletions, String(version), { version, written: clock, ids });
+    if (ids.length > 0) {
+      if ((yield* tx.lock(this.#deletions, String(version))) !== undefined)
+        throw new RolledBack('the sequence went back');
+      tx.set(this.#deletions, String(version), { version, written: clock, ids });
+    }
     const outcome = { versions: rows.map((row) => row?.version ?? 0), previous: rows.map((row) => row?.previous ?? 0) };
     const isNext = yield* this.#recordBatch(tx, { ...writer, version, written: clock, ...outcome });
     const isLate = this.#host.clock() > clock + RETENTION / 2;
@@ -150,6 +159,16 @@ export class Tables {
     };
   }
 
+  /** The tables make the error, because they are loaded together with the backend that tests for its class. */
+  refusal(part: Part): Refused {
+    return new Refused(part, new Error('No space left on device'));
+  }
+
+  /** As `setval` does. */
+  setSequence(toValue: (current: number) => number): number {
+    return (this.#sequence = toValue(this.#sequence));
+  }
+
   /** The sequence is not transactional. */
   #nextValue(): number {
     return (this.#sequence += 1);
@@ -157,6 +176,21 @@ export class Tables {
 
   #highestVersion(): number {
     return Math.max(0, ...Array.from(this.#batches.committed.values(), ({ version }) => version));
+  }
+
+  #versionMin(tx: Transaction, { id, batch }: Batch['writer']): number {
+    const own = tx.get(this.#batches, batchKey(id, Math.max(0, batch - 1)))?.version ?? this.#highestVersion();
+    const deleted = Array.from(this.#deletions.committed.values(), ({ version }) => version);
+    return 1 + Math.max(own, ...deleted);
+  }
+
+  *#raiseBase(tx: Transaction, versionMin: number, clock: number): Steps<number> {
+    const found = (yield* tx.lock(this.#namespaces, '')) as Namespace;
+    const top = this.#nextValue();
+    if (found.base + top >= versionMin) return found.base;
+    const base = Math.max(versionMin, this.#highestVersion(), clock) - top;
+    tx.set(this.#namespaces, '', { ...found, base });
+    return base;
   }
 
   *#reset(tx: Transaction, { generation: known, versionMin }: NonNullable<Exchange['reset']>): Steps {
@@ -185,18 +219,19 @@ export class Tables {
   }
 
   /** One INSERT ON CONFLICT DO UPDATE. Returns the new row of each write, or null if the write is rejected. */
-  *#apply(tx: Transaction, writes: readonly Write[], base: number): Steps<(StoredRow | null)[]> {
+  *#apply(tx: Transaction, writes: readonly Write[], base: number, versionMin: number): Steps<(StoredRow | null)[]> {
+    const nextVersion = (): number => Math.max(base + this.#nextValue(), versionMin);
     const snapshot = writes.map(({ id }) => tx.get(this.values, id));
     const rows: (StoredRow | null)[] = writes.map(() => null);
     for (const [i, { id, key, bytes, expected }] of writes.entries()) {
       if (expected > 0 && expected !== snapshot[i]?.version) continue;
-      let row = { key, bytes, version: base + this.#nextValue(), previous: Math.max(0, expected) };
+      let row = { key, bytes, version: nextVersion(), previous: Math.max(0, expected) };
       yield 'before-lock';
       const current = yield* tx.lock(this.values, id);
       if (current !== undefined) {
         if (!isAsExpected(current, expected)) continue;
         row = { ...row, previous: current.bytes === null ? 0 : current.version };
-        row.version = base + this.#nextValue();
+        row.version = Math.max(nextVersion(), current.version + 1);
       }
       tx.set(this.values, id, (rows[i] = row));
       tx.atEnd((isCommitted) => isCommitted && this.#host.onWritten(row));
@@ -303,8 +338,8 @@ export class Tables {
         bytes === null && version < deletion.version && deletion.ids.includes(id);
       tx.deleteUnlocked(this.values, isExpired);
       if (deletion.ids.some((id) => this.#rowsOf(tx, [id]).some((row) => isExpired(row, id)))) break;
+      tx.deleteUnlocked(this.#deletions, ({ version }) => version === after);
       after = deletion.version;
-      tx.set(this.#deletions, String(after), undefined);
     }
     return { after, hasMore: false };
   }

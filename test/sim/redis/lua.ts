@@ -44,7 +44,19 @@ let refusal: unknown;
 
 lualib.luaL_openlibs(L);
 define('CALL', (args) => call(args));
-compile('PRELUDE', 'redis = { call = CALL }');
+define('ERROR_OF', (args) => {
+  try {
+    call(args);
+    return null;
+  } catch (error) {
+    return (error as Error).message;
+  }
+});
+// The scripts use only the error of `redis.pcall`.
+compile(
+  'PRELUDE',
+  'redis = { call = CALL, pcall = function(...) local e = ERROR_OF(...) return e and { err = e } end }',
+);
 run('PRELUDE');
 
 /**

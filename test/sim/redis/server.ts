@@ -17,7 +17,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'no-appendfsync-on-rewrite': 'no',
   'maxmemory-policy': 'noeviction',
 };
-const WRITES = ['SET', 'DEL', 'HSET', 'HDEL', 'ZADD', 'ZREM'];
+const WRITES = ['SET', 'DEL', 'HSET', 'HSETNX', 'HDEL', 'ZADD', 'ZREM'];
 /** A scan takes this many calls, whatever count it asks for. */
 const PAGES = 3;
 
@@ -111,6 +111,8 @@ export class SimulatedRedis {
         for (let i = 0; i < args.length; i += 2) hash.set(args[i] as string, args[i + 1] as string);
         this.#hashes.set(key, hash);
         return 0;
+      case 'HSETNX':
+        return hash.has(args[0] ?? '') ? 0 : this.#onHash('HSET', key, args);
       case 'ZADD':
         return this.#onHash('HSET', key, args.toReversed());
       case 'ZRANGEBYLEX':

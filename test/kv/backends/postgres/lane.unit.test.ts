@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
+  Refused,
   WRITER_RETENTION,
   type Connect,
   type Exchange,
@@ -9,6 +10,8 @@ import {
 } from '../../../../kv/backends/postgres/exchange.ts';
 import { PostgresBackend } from '../../../../kv/backends/postgres/postgres.ts';
 import { rangeOf, registerKey, selectorOf } from '../../../../kv/backends/registers.ts';
+import { leaseTimes, type LeaseRecord } from '../../../../kv/coordination/leases/lease.ts';
+import { OwnLease } from '../../../../kv/coordination/leases/own-lease.ts';
 import { Incarnation } from '../../../../kv/tools/testing/incarnation.ts';
 import { Journal } from '../../../../kv/tools/testing/journal.ts';
 import { VirtualClock } from '../../../../kv/tools/testing/virtual-clock.ts';
@@ -75,4 +78,61 @@ test('a writer whose batch was resolved late may be purged without a report of l
   await clockwork.run(40_000);
   backend.close();
   assert.deepEqual(counts, { losses: 0, writes: 1 });
+});
+
+/** Opens a backend on the simulated tables. An exchange fails with the error that `failureOf` returns. */
+function openOnTables(clockwork: VirtualClock, failureOf: (sent: Exchange) => Error | null): PostgresBackend {
+  const tables = new Tables({ clock: () => WRITER_RETENTION, onWritten: ignore, onHinted: ignore }, WRITER_RETENTION);
+  const exchange = (sent: Exchange): Promise<Reply> => {
+    const failure = failureOf(sent);
+    if (failure !== null) return Promise.reject(failure);
+    const steps = tables.exchange(new Transaction(), sent);
+    let step = steps.next();
+    while (step.done !== true) step = steps.next();
+    return Promise.resolve(step.value);
+  };
+  return openBackend(clockwork, () => ({ exchange, close: ignore }));
+}
+
+test('a refused write is retried with backoff, and the refusal is reported without a break', async () => {
+  const clockwork = new VirtualClock();
+  let attempts = 0;
+  const backend = openOnTables(clockwork, ({ batch }) => {
+    if (clockwork.nowMs > 20_000 || (batch?.writes.length ?? 0) === 0) return null;
+    attempts += 1;
+    return new Refused('batch', new Error('full'));
+  });
+  const swapped = backend.swap(registerKey('test', 'test', 'key', 1), 0, 'value', { timeoutMs: 60_000 });
+  await clockwork.run(100);
+  await clockwork.run(60_000, () => backend.outage !== 'full');
+  assert.ok(clockwork.nowMs > 20_000 && backend.outage === null);
+  assert.ok(attempts >= 20 && attempts <= 45, `${attempts} attempts`);
+  assert.equal((await swapped).isWritten, true);
+  backend.close();
+});
+
+test('a lease survives an outage if the instance has reconnected within 68% of it', async () => {
+  const times = leaseTimes(15_000);
+  const isLostAfter = async (outageMs: number): Promise<boolean> => {
+    const clockwork = new VirtualClock();
+    // The worst moment is just before a renewal.
+    const fromMs = times.renewMs - 1;
+    const isDown = (): boolean => clockwork.nowMs >= fromMs && clockwork.nowMs < fromMs + outageMs;
+    const backend = openOnTables(clockwork, () => (isDown() ? new Error('down') : null));
+    let isLost = false;
+    const owner = {
+      isLeaseNeeded: () => true,
+      onRenewed: ignore,
+      onUnavailable: ignore,
+      onLost: () => (isLost = true),
+    };
+    const lease = new OwnLease(backend, backend.env, times, () => ({}) as LeaseRecord, owner);
+    lease.request();
+    await clockwork.run(20_000);
+    lease.close();
+    backend.close();
+    return isLost;
+  };
+  // An instance tries to connect at least every 500 ms.
+  assert.deepEqual([await isLostAfter(10_200 - 510), await isLostAfter(10_200 + 10)], [false, true]);
 });

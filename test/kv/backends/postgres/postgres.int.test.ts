@@ -110,7 +110,7 @@ test('a write that waits for a row delays neither other instances nor reads and 
   const locker = new pg.Client(server.url);
   t.after(() => locker.end());
   await locker.connect();
-  await locker.query("BEGIN; SELECT FROM quorate_values WHERE namespace = 'parallel' FOR UPDATE");
+  await locker.query("BEGIN; SELECT FROM quorate.quorate_values WHERE namespace = 'parallel' FOR UPDATE");
   let isWritten = false;
   const written = blocked.backend.change(KEY, increment, { timeoutMs: 60_000 }).finally(() => (isWritten = true));
   await until(async () => (await server.query('SELECT FROM pg_locks WHERE NOT granted')).length > 0);
@@ -155,7 +155,7 @@ test('old tombstones and writers are purged, and versions stay above them', { sk
   await old.backend.change(KEY, increment);
   const deleted = (await old.backend.change(KEY, () => null)).current;
   const count = async (table: string): Promise<number> =>
-    (await server.query(`SELECT FROM ${table} WHERE namespace = 'purge'`)).length;
+    (await server.query(`SELECT FROM quorate.${table} WHERE namespace = 'purge'`)).length;
   const connection = (await connectAt(server.url, 'purge'))(null);
   t.after(() => connection.close());
   const purge = (): Promise<Reply> => {
@@ -166,12 +166,16 @@ test('old tombstones and writers are purged, and versions stay above them', { sk
   };
   await purge();
   assert.deepEqual([await count('quorate_values'), await count('quorate_deletions')], [2, 1]);
-  await server.query(`UPDATE quorate_deletions SET written = written - ${2 * RETENTION} WHERE namespace = 'purge'`);
-  await server.query(`UPDATE quorate_batches SET written = written - ${2 * WRITER_RETENTION} WHERE writer = 'w'`);
+  await server.query(
+    `UPDATE quorate.quorate_deletions SET written = written - ${2 * RETENTION} WHERE namespace = 'purge'`,
+  );
+  await server.query(
+    `UPDATE quorate.quorate_batches SET written = written - ${2 * WRITER_RETENTION} WHERE writer = 'w'`,
+  );
   await purge();
-  assert.deepEqual([await count('quorate_values'), await count('quorate_deletions')], [1, 0]);
+  assert.deepEqual([await count('quorate_values'), await count('quorate_deletions')], [1, 1]);
   assert.equal(
-    (await server.query("SELECT FROM quorate_batches WHERE writer = 'w' AND namespace = 'purge'")).length,
+    (await server.query("SELECT FROM quorate.quorate_batches WHERE writer = 'w' AND namespace = 'purge'")).length,
     0,
   );
   const { current } = await old.backend.change(KEY, increment);
@@ -187,7 +191,7 @@ test('after a restore, writers and readers notice the loss, and versions continu
   const restore = await own.backUp();
   await writer.backend.change(OTHER, increment);
   // The versions get ahead of the database's clock, as if the replica's clock were behind.
-  await own.query(`UPDATE quorate_namespaces SET base = base + ${10 * RETENTION}`);
+  await own.query(`UPDATE quorate.quorate_namespaces SET base = base + ${10 * RETENTION}`);
   const lost = (await writer.backend.change(KEY, increment)).current;
   assert.deepEqual(await reader.backend.read(KEY), lost);
   assert.ok(![...writer.events, ...reader.events].includes('dataLost'));

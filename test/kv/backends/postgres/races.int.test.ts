@@ -40,7 +40,7 @@ async function lockRow(t: TestContext, id: string, where = 'quorate_values WHERE
   const client = new pg.Client(server.url);
   await client.connect();
   t.after(() => client.end());
-  await client.query(`BEGIN; SELECT FROM ${where} = '${id}' FOR UPDATE`);
+  await client.query(`BEGIN; SELECT FROM quorate.${where} = '${id}' FOR UPDATE`);
   return () => client.query('COMMIT');
 }
 
@@ -91,7 +91,7 @@ test('a tombstone that is locked during a purge is removed by the next purge', {
   const send = await open(t);
   await send('writer', 1);
   await send('writer', 2, overwriting(['deleted'], null));
-  await server.query(`UPDATE quorate_deletions SET written = written - ${2 * RETENTION}`);
+  await server.query(`UPDATE quorate.quorate_deletions SET written = written - ${2 * RETENTION}`);
   const release = await lockRow(t, 'deleted');
   const { purged, rows } = await send('writer', 3, { purgeAfter: 0 }, { reads: ['deleted'] });
   assert.equal(rows.length, 1);

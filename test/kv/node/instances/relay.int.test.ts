@@ -87,7 +87,7 @@ describe('the relay through Postgres', { skip: skipWithoutPostgres() }, () => {
     a.quorate.node.spawn((self) => [1, 2, 3].forEach((message) => self.send(pid, message)));
     await server.resume();
     await until(() => received.length >= 3);
-    await until(async () => (await server.query('SELECT FROM quorate_hints')).length === 0);
+    await until(async () => (await server.query('SELECT FROM quorate.quorate_hints')).length === 0);
     assert.deepEqual([received, isDownSeen], [[1, 2, 3], false]);
   });
 
