@@ -92,7 +92,7 @@ class Session {
 }
 
 /** Draws an exchange. Most of its parts are valid, and some are stale or out of order. */
-function drawExchange(random: Random, tables: Tables): Exchange {
+function drawExchange(random: Random, tables: Tables, beside?: Exchange): Exchange {
   const some = <T>(all: readonly T[], share: number): T[] => all.filter(() => random.chance(share));
   const writers = ['w1', 'w2', 'w3'].map((id) => ({ id, batch: 0 }));
   const follower = random.pick(['f1', 'f2']);
@@ -104,12 +104,16 @@ function drawExchange(random: Random, tables: Tables): Exchange {
     return { id, key: `key ${id}`, bytes: random.pick([null, '\0', '\x01\0\xff', '\x02']), expected };
   };
   const place = random.below(writers.length);
+  const last = batches[place] ?? 0;
+  const writer = { id: `w${place + 1}`, batch: Math.max(1, last + random.pick([1, 1, 1, 1, 1, 0, 2])) };
+  // An instance repeats a number only with the same writes, so the hints for other writes are undefined.
+  const isRepeated = writer.batch === last || writer.id === beside?.batch?.writer.id;
   const batch = {
-    writer: { id: `w${place + 1}`, batch: Math.max(1, (batches[place] ?? 0) + random.pick([1, 1, 1, 1, 1, 0, 2])) },
+    writer,
     writes: some(IDS, 0.35).map(drawWrite),
     isResolution: random.chance(0.1),
     epoch: random.chance(0.9) ? (change?.epoch ?? 0) : 1,
-    notifies: random.chance(0.8),
+    notifies: random.chance(0.8) && !isRepeated,
     skipped: 0,
     purgeAfter: random.chance(0.3) ? 0 : null,
   };
@@ -155,7 +159,8 @@ test('the simulated tables answer random exchanges as Postgres does', { skip: sk
   const hasWaiter = async (): Promise<boolean> => (await a.query('SELECT FROM pg_locks WHERE NOT granted')).length > 0;
 
   for (let i = 1; i <= 300; i++) {
-    const exchanges = [drawExchange(random, tables), drawExchange(random, tables)] as const;
+    const drawn = drawExchange(random, tables);
+    const exchanges = [drawn, drawExchange(random, tables, drawn)] as const;
     const first = a.begin(tables, exchanges[0]);
     // A transaction that has failed has released its locks.
     const hasFailed = (await first.sent) !== undefined && !(await first.commit());

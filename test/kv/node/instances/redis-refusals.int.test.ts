@@ -55,14 +55,15 @@ describe('a refusal by all servers', { skip: skipWithoutRedis(), concurrency: tr
       const connections = async (): Promise<unknown> =>
         /total_connections_received:\d+/.exec(String(await admins[0]?.info('stats')))?.[0];
       const before = await connections();
+      a.log.entries.length = 0;
       await Promise.all(admins.map(begin));
       await until(async () => {
         await a(() => kv.set('probe', 1, { timeoutMs: 300 })).catch(() => undefined);
         return hasReason(a.quorate, 'backend_unavailable', { detail: cause });
       });
-      // The write outlasts the lease of the lock.
+      // Where renewals continue, the write outlasts the lease of the lock.
       await assert.rejects(
-        a(() => kv.set('new', 1, { timeoutMs: 4000 })),
+        a(() => kv.set('new', 1, { timeoutMs: check === 'memory' ? 4000 : 300 })),
         cause,
       );
       if (check !== undefined) {
