@@ -410,7 +410,7 @@ if not indexState() and id then markIndex(ARGV[1]) end
 local function flag(is) return is and '1' or '' end
 return { run, claim, id or state[1] or '', state[3] or '0', state[4] or '', flag(state[2] == run),
   flag(#(state[6] or '') > 129), flag(state[1]), session, epoch .. writes, resumedAt, state[7] or '{}',
-  string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', microseconds(), refusal or '' }
+  string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', refusal or '', microseconds() }
 `;
 
 /**

@@ -41,7 +41,8 @@ export type Statuses = ReadonlyMap<string, Status>;
 
 export function decodeStatus(reply: readonly string[]): Status {
   const [run = '', claim = '', id = '', synced, config, trusted, proposal, old, ...rest] = reply;
-  const [session = '', progress = '', resumedAt = '', witnessed = '', uptime, index = '', clock = '', micros] = rest;
+  const [session = '', progress = '', resumedAt = '', witnessed = '', uptime, index = '', clock = '', ...last] = rest;
+  const [refusal = '', micros] = last;
   return {
     run,
     claim,
@@ -60,6 +61,6 @@ export function decodeStatus(reply: readonly string[]): Status {
     index,
     clock,
     systemMs: Number(micros) / 1000,
-    refusal: reply[16] ?? '',
+    refusal,
   };
 }
