@@ -313,8 +313,8 @@ const deleteUnlocked = (table: string, condition: string): string =>
 const TOMBSTONES = 'namespace = ns AND id = ANY (deletion.ids) AND value IS NULL AND version < deletion.version';
 
 /**
- * It waits for no row lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. The row of
- * the last deletion stays, because it bounds the versions of all purged tombstones (rule 5).
+ * It waits for no row lock, so it cannot deadlock with a batch. A locked tombstone is left to the next purge. The row
+ * of the last deletion stays, because it bounds the versions of all purged tombstones (rule 5).
  */
 const PURGE = define(
   'purge',

@@ -6,8 +6,8 @@ export const GRANTEE = "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole:
 const HERE = '(SELECT oid FROM pg_namespace WHERE nspname = current_schema())';
 
 /**
- * Revokes what ALTER DEFAULT PRIVILEGES has given to other roles. `objects` is a query for the columns `object`, `owner`
- * and `acl`.
+ * Revokes what ALTER DEFAULT PRIVILEGES has given to other roles. `objects` is a query for the columns `object`,
+ * `owner` and `acl`.
  */
 function revokeOthers(objects: string): string {
   return `DO $$

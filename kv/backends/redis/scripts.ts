@@ -152,9 +152,10 @@ end
 
 /**
  * Handles a batch of requests, and returns the clock, one reply for each request that fitted into the page, the
- * progress, and why requests were refused, if any were. A refused request is ignored, like a lost message. ARGV: id, epoch, the session and progress that the caller has seen, the new value of `witnessed`, and the
- * requests. They are one argument, because a client's cost is mostly per argument. Each begins with its kind, two
- * ballots and three sizes, which are those of its key, its position in the index and its content.
+ * progress, and why requests were refused, if any were. A refused request is ignored, like a lost message. ARGV: id,
+ * epoch, the session and progress that the caller has seen, the new value of `witnessed`, and the requests. They are
+ * one argument, because a client's cost is mostly per argument. Each begins with its kind, two ballots and three
+ * sizes, which are those of its key, its position in the index and its content.
  */
 const VOTE = `${AS_MEMBER}
 if not isVoter or distrustIfBehind(ARGV[3]) then return false end

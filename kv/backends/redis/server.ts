@@ -1,4 +1,7 @@
-/** The connections to one Redis server, and its last known status. They are closed and opened again after any error but a lack of room. */
+/**
+ * The connections to one Redis server, and its last known status. They are closed and opened again after any error
+ * but a lack of room.
+ */
 import { hasCode, type Env } from '../../../runtime/index.ts';
 import { messageOf } from '../../../runtime/internal.ts';
 import type { Inbox } from '../backend.ts';

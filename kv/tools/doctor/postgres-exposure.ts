@@ -24,7 +24,8 @@ export async function checkExposure(query: Query, schema: string): Promise<Findi
       ? ok('exposure', 'No other role has been granted access to the stored data.')
       : warning(
           'exposure',
-          `Other roles can read or change the stored data, which includes the cookie: ${found.roles}. Run this for those that no instance depends on:\nREVOKE ALL ON ${found.objects} FROM ${found.roles};`,
+          `Other roles can read or change the stored data, which includes the cookie: ${found.roles}. ` +
+            `Run this for those that no instance depends on:\nREVOKE ALL ON ${found.objects} FROM ${found.roles};`,
         );
   if (schema !== 'public') return [roles];
   const message =

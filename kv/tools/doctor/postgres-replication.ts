@@ -31,7 +31,8 @@ export function checkReplication(setting: string, receivers: readonly Receiver[]
   if (named.length < Number(count))
     return error(
       'replication',
-      `Commits wait for synchronous standbys (${setting}), and ${named.length} of the required ${count} are connected. Start them, or change synchronous_standby_names.`,
+      `Commits wait for synchronous standbys (${setting}), and ${named.length} of the required ${count} are connected. ` +
+        'Start them, or change synchronous_standby_names.',
     );
   if (named.every(({ isStandby }) => isStandby)) return ok('replication', 'Commits wait for a synchronous standby.');
   return warning(
