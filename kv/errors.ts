@@ -57,7 +57,7 @@ export class StoreError extends QuorateError {
   /** The document that explains the code. It is a property so that it is printed with the error. */
   readonly see: string = 'node_modules/quorate/docs/reference/errors.md';
   constructor(code: StoreErrorCode, outcome: OutcomeOfFailure, message: string, options: QuorateErrorOptions = {}) {
-    super(code, withDiskOutage(code, message), { ...options, details: { ...options.details, outcome } });
+    super(code, withOutage(code, message), { ...options, details: { ...options.details, outcome } });
     this.name = 'StoreError';
     this.outcome = outcome;
   }
@@ -152,15 +152,15 @@ const AFFECTED_CODES = ['no_quorum', 'timeout', 'unknown'];
 
 const outages: WeakMap<Scheduler, { readonly text: string; untilMs: number }> = new WeakMap();
 
-/** Records the failed disks that have cost the cluster its quorum, so that errors name them. Null ends the outage. */
-export function noteDiskOutage(at: Scheduler, text: string | null): void {
+/** Records why writes fail, such as full disks, so that errors name the cause. Null ends the outage. */
+export function noteOutage(at: Scheduler, text: string | null): void {
   const known = outages.get(at);
   if (text !== null) outages.set(at, { text, untilMs: Infinity });
   else if (known !== undefined) known.untilMs = Math.min(known.untilMs, at.env.now() + RECENT_MS);
 }
 
 /** Adds the outage of the calling node to the message of an error that it may have caused. */
-function withDiskOutage(code: string, message: string): string {
+function withOutage(code: string, message: string): string {
   const at = AFFECTED_CODES.includes(code) ? findScheduler() : null;
   const outage = at && outages.get(at);
   const applies = at && outage && at.env.now() < outage.untilMs && !message.includes(outage.text);

@@ -12,7 +12,7 @@ import {
 } from '../../runtime/internal.ts';
 import { CallError, type ChildSpec } from '../../supervisors/index.ts';
 import { LOCK_BUCKET } from '../coordination/lock-server/messages.ts';
-import { noteDiskOutage } from '../errors.ts';
+import { noteOutage } from '../errors.ts';
 import { changeRedisServers } from './instances/redis-servers.ts';
 import { askService, request, type RequestOptions } from '../membership/ask.ts';
 import type { ClusterNews } from '../membership/calls.ts';
@@ -68,7 +68,7 @@ export async function followCluster(self: Self, events: EventEmitter<ClusterEven
     const causes = status.hasQuorum
       ? []
       : status.conditions.filter(({ code }) => code === 'disk_failed' || code === 'backend_unavailable');
-    noteDiskOutage(innerOf(self).scheduler, describeConditions(causes).join(' ') || null);
+    noteOutage(innerOf(self).scheduler, describeConditions(causes).join(' ') || null);
     asListener(() => notifyListeners(events, 'status', status));
     if (isNew) asListener(() => notifyListeners(events, 'quorum', status));
   };

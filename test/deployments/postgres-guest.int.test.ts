@@ -98,9 +98,9 @@ async function pagesPer(
 /** Leaves that many old versions of each selected register. */
 function rewrite(condition: string, count: number): string {
   return `DO $$ DECLARE place tid; BEGIN
-    FOR place IN SELECT ctid FROM quorate_values WHERE ${condition} FOR UPDATE LOOP
+    FOR place IN SELECT ctid FROM quorate.quorate_values WHERE ${condition} FOR UPDATE LOOP
       FOR i IN 1..${count} LOOP
-        UPDATE quorate_values SET version = version WHERE ctid = place RETURNING ctid INTO place;
+        UPDATE quorate.quorate_values SET version = version WHERE ctid = place RETURNING ctid INTO place;
       END LOOP;
     END LOOP;
   END $$`;
@@ -113,11 +113,11 @@ async function ageByAnHour(db: Database, busyKey: string): Promise<void> {
   const noScans = 'SET enable_seqscan = off;';
   await db.query(noScans + rewrite("position('$lease' IN key) > 0", RENEWALS_PER_HOUR));
   await db.query(noScans + rewrite(`position('${busyKey}' IN key) > 0`, BUSY_WRITES_PER_HOUR));
-  await db.query(`INSERT INTO quorate_batches SELECT namespace, writer, -i, 0, 0, 0, ''
-      FROM (SELECT * FROM quorate_batches ORDER BY batch DESC LIMIT 1) busy, ${hour};
-    DELETE FROM quorate_batches WHERE lap < 0;
-    INSERT INTO quorate_hints SELECT follower, ${past}, '{}' FROM quorate_follows, ${hour} WHERE prefix = '';
-    DELETE FROM quorate_hints WHERE ids = '{}'`);
+  await db.query(`INSERT INTO quorate.quorate_batches SELECT namespace, writer, -i, 0, 0, 0, ''
+      FROM (SELECT * FROM quorate.quorate_batches ORDER BY batch DESC LIMIT 1) busy, ${hour};
+    DELETE FROM quorate.quorate_batches WHERE lap < 0;
+    INSERT INTO quorate.quorate_hints SELECT follower, ${past}, '{}' FROM quorate.quorate_follows, ${hour} WHERE prefix = '';
+    DELETE FROM quorate.quorate_hints WHERE ids = '{}'`);
 }
 
 describe('an instance that waits', { skip, concurrency: true }, () => {
@@ -126,7 +126,7 @@ describe('an instance that waits', { skip, concurrency: true }, () => {
     const guest = await startGuest(t, db);
     await guest(() => withLock('lock', () => kv.set('key', 1)));
     const migration = await begin(t, db);
-    await migration.query(`LOCK ${TABLES.join()} IN ACCESS EXCLUSIVE MODE`);
+    await migration.query(`LOCK ${TABLES.map((name) => `quorate.${name}`).join()} IN ACCESS EXCLUSIVE MODE`);
     // This outlasts several of the timeouts after which an instance replaces a connection.
     const options = { timeoutMs: isSoak ? 40_000 : 8000 };
     const blocked = guest(() =>
@@ -169,7 +169,7 @@ describe('an instance that waits', { skip, concurrency: true }, () => {
     const increment = (): Promise<number> => guest(() => kv.update<number>('busy', (n) => (n ?? 0) + 1));
     for (const _ of range(20)) await increment();
     const report = await begin(t, db, 'ISOLATION LEVEL REPEATABLE READ');
-    for (const table of TABLES) await report.query(`SELECT count(*) FROM ${table}`);
+    for (const table of TABLES) await report.query(`SELECT count(*) FROM quorate.${table}`);
     await ageByAnHour(db, 'busy');
     const idle = await pagesPer(guest, ['write', 'hints', 'pages', 'read']);
     const [busy = 0] = await pagesPer(guest, ['read'], () => guest(() => kv.get('busy').then(() => kv.get('busy'))));
@@ -272,7 +272,7 @@ describe('an instance that works', { skip }, () => {
     const [stuck, free] = [await startGuest(t, db), await startGuest(t, db)];
     await stuck(() => kv.set('contested', 1));
     const application = await begin(t, db);
-    await application.query("SELECT FROM quorate_values WHERE position('contested' IN key) > 0 FOR UPDATE");
+    await application.query("SELECT FROM quorate.quorate_values WHERE position('contested' IN key) > 0 FOR UPDATE");
     const waitsOf = (guest: Guest): Promise<number[]> => backendsOf(guest, "wait_event_type = 'Lock'");
     const blocked = stuck(() => kv.set('contested', 2, { timeoutMs: 120_000 }));
     await until(async () => (await waitsOf(stuck)).length > 0);

@@ -65,6 +65,7 @@ for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
     );
     await ask(instances[0] as Program, 'park');
     await until(async () => /^warning: .*Parked messages block 1 /m.test(await store.run(['status'])));
+    if (mode === 'Redis') assert.match(await store.run(['doctor']), /^warning store: .*Parked messages block 1 /m);
   });
 
 for (const mode of ['local', 'Postgres'] as const)

@@ -89,6 +89,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'postgres-purges-at-once': by(31, VERSION_WENT_BACK),
   'postgres-batch-unlimited': by(7, VERSION_WENT_BACK),
   'postgres-batch-out-of-turn': by(2, /was applied twice/),
+  'postgres-trusts-sequence': by(6, VERSION_WENT_BACK),
   'postgres-batch-unresolved': by(3, /was reported as not applied/),
   'postgres-reads-join-late': by(1, /an operation returned/),
   'postgres-follows-once': by(1, /was not hinted/),
