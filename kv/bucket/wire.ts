@@ -21,6 +21,7 @@ import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messa
 import { lowWaterAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
+import { RESERVATION_MS_MAX } from '../paxos/messages.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { isCount } from '../servers/shape.ts';
@@ -63,6 +64,7 @@ const CHOSEN = 5;
 const FORGET = 6;
 const PREPARE_FAST = 7;
 const PREPARE_NEW_BOUND = 8;
+const PREPARE_RESERVING = 9;
 
 const TAKEN = 1;
 const PROMISE = 2;
@@ -161,7 +163,12 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
   const { key, ballot } = message;
   switch (message.kind) {
     case 'prepare': {
-      const { fast } = message;
+      const { fast, reservation } = message;
+      if (reservation !== undefined) {
+        pushHeader(writer, PREPARE_RESERVING, ballot, key);
+        writeCount(writer, reservation.waitedMs);
+        return writeCount(writer, reservation.forMs);
+      }
       const code = codeOfPrepare(fast, ballot);
       pushHeader(writer, code, ballot, key);
       if (code === PREPARE_FAST) writeCell(writer, fast as Cell);
@@ -217,6 +224,10 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
   switch (code) {
     case PREPARE:
       return { kind: 'prepare', epoch, key, ballot, fast: null };
+    case PREPARE_RESERVING: {
+      const reservation = { waitedMs: readCount(reader), forMs: Math.min(readCount(reader), RESERVATION_MS_MAX) };
+      return { kind: 'prepare', epoch, key, ballot, fast: null, reservation };
+    }
     case PREPARE_NEW:
     case PREPARE_NEW_BOUND:
       return { kind: 'prepare', epoch, key, ballot, fast: readNewCell(reader, ballot, code === PREPARE_NEW_BOUND) };

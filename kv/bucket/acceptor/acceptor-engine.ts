@@ -20,6 +20,7 @@ import { replyTerm, recipientIdOf, type RequestBatch } from '../wire.ts';
 import { catchUp } from './catch-up.ts';
 import { LifetimeWatch } from './lifetime-watch.ts';
 import { Replies } from './replies.ts';
+import { Reservations } from './reservations.ts';
 import { Maintenance } from './maintenance.ts';
 
 const EFFECTS_BEFORE_RESET = 64;
@@ -36,6 +37,7 @@ export class AcceptorEngine implements LocalAcceptor {
   readonly #revision: number;
   readonly #closed: AbortController = new AbortController();
   readonly #lifetimes: LifetimeWatch;
+  readonly #reservations: Reservations;
   readonly #slicer: TimeSlicer;
   readonly #effects: AcceptorEffect[] = [];
   /** The number of effects already applied. The array is emptied only occasionally, because V8 then reallocates it. */
@@ -62,6 +64,7 @@ export class AcceptorEngine implements LocalAcceptor {
     const access = { core, effects: this.#effects, slicer: this.#slicer, applyEffects: this.#applyPendingEffects };
     this.maintenance = new Maintenance(shared, storage, core);
     this.#lifetimes = new LifetimeWatch(shared.env, self, access, this.maintenance);
+    this.#reservations = new Reservations(shared.env, core);
     withdrawObservations(core);
     this.#watchAll();
     this.#applyPendingEffects();
@@ -133,6 +136,7 @@ export class AcceptorEngine implements LocalAcceptor {
     this.#lifetimes.sweep(this.#shared.proposer?.core.connected ?? 0);
     this.#applyPendingEffects();
     this.maintenance.sweep();
+    this.#reservations.sweep();
     if (this.#isBehind && !this.#storage.isOverloaded) this.#catchUp();
   }
 
@@ -163,11 +167,14 @@ export class AcceptorEngine implements LocalAcceptor {
     // The disk cannot keep up, or a snapshot is being taken. To the proposer this looks like a lost message.
     if (!this.#storage.isAccepting && (message.kind === 'prepare' || message.kind === 'accept'))
       return this.noteDropped();
+    const refusal = this.#reservations.refusalOf(message);
+    if (refusal !== null) return reply(refusal);
     const { learner } = this.#shared;
     if (learner?.isWatched === true) learner.onProposed(message);
     if (message.kind === 'prepare') this.#lifetimes.onPrepare(message.key);
     try {
       stepAcceptor(this.core, message, this.#effects);
+      this.#reservations.onHandled(message);
       this.#applyEffects(reply);
     } catch (error) {
       // The table may now differ from the log.

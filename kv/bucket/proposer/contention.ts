@@ -78,6 +78,8 @@ interface Contest {
   leader: Operation;
   /** The total duration of the leader's failed attempts. */
   lostMs: number;
+  /** The duration of the last failed attempt. */
+  lastLostMs: number;
   readonly queue: FifoSet<Operation>;
 }
 
@@ -141,7 +143,10 @@ export class Contenders {
   onLost(operation: Operation, nowMs: number, attemptMs: number): number | null {
     let contest = this.#contestOf(operation);
     if (contest === undefined)
-      this.#contests.set(operation.key, (contest = { leader: operation, lostMs: 0, queue: new FifoSet() }));
+      this.#contests.set(
+        operation.key,
+        (contest = { leader: operation, lostMs: 0, lastLostMs: 0, queue: new FifoSet() }),
+      );
     if (contest.leader !== operation) {
       contest.queue.add(operation);
       return null;
@@ -149,8 +154,15 @@ export class Contenders {
     const { lostMs } = contest;
     const tookMs = nowMs - operation.sentAtMs;
     // An attempt that waited for an unresponsive member does not measure the round trip.
-    if (tookMs < attemptMs) contest.lostMs = Math.min(LOST_MS_MAX, lostMs + tookMs);
+    if (tookMs >= attemptMs) return lostMs;
+    contest.lostMs = Math.min(LOST_MS_MAX, lostMs + tookMs);
+    contest.lastLostMs = tookMs;
     return lostMs;
+  }
+
+  /** How long the last attempt took that was lost on the operation's key, or 0. */
+  lastLostMs(operation: Operation): number {
+    return this.#contestOf(operation)?.lastLostMs ?? 0;
   }
 
   /** Called when an operation has finished. Returns the operations that may continue now. */

@@ -37,6 +37,7 @@ import { readReplies, type ReplyBatch } from '../wire.ts';
 import { Batches, PurgeDelay } from './batches.ts';
 import { ChangeQueue, Contenders, isContending, isOutdated, OvertakenPuts, resume } from './contention.ts';
 import { OperationCounts } from './operation-counts.ts';
+import { reservesNext, Starvation } from './starvation.ts';
 import { shortenRefusedAttempts, AttemptTimeout, timeUntilDue } from './attempt-timeout.ts';
 
 const TICK_MS = 2;
@@ -50,6 +51,8 @@ const SCAN_PAUSE_MS_PER_OPERATION = 0.002;
 /** The most queued operations that time out in one tick, so that heartbeats are not delayed. */
 const EXPIRED_PER_TICK = 4096;
 const EFFECTS_BEFORE_RESET = 64;
+/** The longest backoff before a Prepare that asks for a reservation, in durations of an attempt. */
+const RESERVING_BACKOFF_ATTEMPTS = 3;
 /** The outcome of an operation that was canceled or timed out before it started, and so had no effect. */
 const NOT_STARTED: Settled = { kind: 'no_quorum' };
 
@@ -69,6 +72,7 @@ export class ProposerEngine implements LocalProposer {
   #appliedCount = 0;
   readonly #changes: ChangeQueue = new ChangeQueue();
   readonly #contenders: Contenders = new Contenders();
+  readonly #starvation: Starvation = new Starvation();
   readonly #admission: Admission = new Admission(
     () => this.hasQuorum(),
     () => this.#shared.acceptor?.core ?? null,
@@ -269,12 +273,13 @@ export class ProposerEngine implements LocalProposer {
   #applyEffect(effect: ProposerEffect): void {
     switch (effect.kind) {
       case 'send':
-        return this.#send(effect.to, effect.message);
+        return this.#send(effect.to, this.#withReservation(effect.message));
       case 'hint':
         return this.#hint(effect.message);
       case 'answer':
         this.#admission.leave(effect.operation, effect.outcome, this.#nowMs);
         if (effect.outcome.kind === 'ok') this.#attemptTimeout.onDone(effect.operation, this.#nowMs);
+        this.#starvation.onAnswer(effect.operation, effect.outcome, this.#nowMs);
         this.#overtaken.delete(effect.operation.key);
         this.#settle(effect.operation, effect.outcome);
         if (effect.operation.kind === 'change') this.#startNextChange(effect.operation);
@@ -296,11 +301,29 @@ export class ProposerEngine implements LocalProposer {
     const lostMs = contends ? this.#contenders.onLost(operation, this.#nowMs, core.limits.attemptMs) : 0;
     if (lostMs === null) return void (operation.wakeAtMs = Infinity);
     if (!contends) for (const next of this.#contenders.dissolve(operation)) this.#resume(next);
-    operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (Math.max(mostMs, lostMs) - leastMs);
+    let longestMs = Math.max(mostMs, lostMs);
+    if (contends && reservesNext(operation)) {
+      // Reservations order the competing proposers, so a long backoff would only let newer changes go first.
+      longestMs = Math.min(longestMs, RESERVING_BACKOFF_ATTEMPTS * this.#attemptMs(operation));
+      core.clock += this.#starvation.roundsToSkip(this.#nowMs);
+    }
+    operation.wakeAtMs = this.#nowMs + leastMs + this.#shared.env.random() * (longestMs - leastMs);
     this.#attemptTimeout.onBackOff(operation, this.#nowMs);
     this.#overtaken.add(operation);
     // The competing put may already be chosen.
     if (this.#overtaken.take(operation.key) !== null) wake(core, operation, this.#nowMs, this.#effects);
+  }
+
+  #attemptMs(operation: Operation): number {
+    return Math.max(this.core.limits.slowMsMin, this.core.roundTripMs, this.#contenders.lastLostMs(operation));
+  }
+
+  #withReservation(message: RegisterRequest): RegisterRequest {
+    if (message.kind !== 'prepare' || message.fast !== null) return message;
+    const operation = this.core.running.get(message.ballot.round);
+    if (operation === undefined) return message;
+    const reservation = this.#starvation.reservationFor(operation, this.#attemptMs(operation), this.#nowMs);
+    return reservation === null ? message : { ...message, reservation };
   }
 
   #send(places: number, message: RegisterRequest): void {
