@@ -3,11 +3,11 @@ import { isPid, type Self } from '../../../runtime/index.ts';
 import {
   assertValidOptions,
   BOOLEAN,
-  DURATION,
   invalidOption,
   isPositive,
   oneOf,
   SIGNAL,
+  type OptionRule,
   type OptionRules,
 } from '../../calls/options.ts';
 import { assertArgument } from '../error-messages.ts';
@@ -19,8 +19,8 @@ export interface WaitForLock {
   /** Ends the wait with `aborted`. It has no effect once the lock is granted. */
   readonly signal?: AbortSignal;
   /**
-   * How many milliseconds to wait for the lock and for a quorum before rejecting with `timeout`. Default: no limit. To
-   * try once, use `ifAvailable`.
+   * How many milliseconds to wait for the lock and for a quorum before rejecting with `timeout`. Default: no limit. It
+   * must be above 0. To try once, use `ifAvailable`.
    */
   readonly timeoutMs?: number;
   /**
@@ -49,7 +49,13 @@ export interface WithLockOptions extends WaitForLock {
   readonly steal?: boolean;
 }
 
-export const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: DURATION, takeover: oneOf('exclusive', 'fenced') };
+/** Even a free lock takes a round trip, so a wait of 0 ms would time out or succeed by chance. */
+const TIMEOUT: OptionRule = [
+  isPositive,
+  'a positive number of milliseconds (to try once without waiting, call withLock with ifAvailable: true)',
+];
+
+export const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: TIMEOUT, takeover: oneOf('exclusive', 'fenced') };
 export const LOCK_RULES: OptionRules = {
   ...WAIT_RULES,
   self: [(self) => isPid((self as Partial<Self> | null)?.pid), "the argument of a process's function"],

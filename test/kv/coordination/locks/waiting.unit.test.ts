@@ -1,7 +1,7 @@
 /** Waiting for a lock, in simulated time: aborts at every instant, and the warning about a nested request. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { locks, Paxtor, withLock, withLocks, type StoreError } from '../../../../kv/index.ts';
+import { leader, locks, once, Paxtor, withLock, withLocks, type StoreError } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { holding, never, request, sleep } from '../../kit/lock-requests.ts';
 
@@ -80,3 +80,22 @@ test('waiting for another node, or for a busy lock that keeps changing hands, lo
     });
     assert.deepEqual(stuckWarnings(cluster), []);
   }));
+
+test('every function that waits for a lock refuses timeoutMs: 0', () =>
+  simulate({ nodes: 1 }, ({ nodes: [node] }) =>
+    node.run(async () => {
+      const options = { timeoutMs: 0 };
+      const calls = [
+        () => withLock('free', options, String),
+        () => withLocks(['free'], options, String),
+        () => Paxtor.lock('free', options),
+        () => leader.campaign('free', null, options),
+        () => once('free', String, options),
+      ];
+      for (const call of calls)
+        await assert.rejects(call, {
+          code: 'invalid_value',
+          details: { outcome: 'not-applied', path: 'options.timeoutMs' },
+        });
+    }),
+  ));
