@@ -13,7 +13,7 @@ import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../r
 import { valueBytes } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { swapChange } from './swap.ts';
-import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
+import { asCombined, touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';
 import { fenceChange, withFencing } from '../paxos/fencing.ts';
@@ -65,6 +65,8 @@ export type OperationRequest =
       readonly value: string | null;
       readonly lifetime: Lifetime | null | 'kept';
       readonly expected: Expected;
+      /** See `Draft`. */
+      readonly isCombined?: boolean;
     })
   /** The swap of kv/backends/registers.ts. Its result is the new version, or 0 after a conflict. */
   | (BaseRequest & { readonly kind: 'swap'; readonly version: number; readonly value: string | null })
@@ -129,8 +131,10 @@ type ChangeRequest = LocalRequest & { readonly kind: 'write' | 'swap' | 'touch' 
 
 function changeOf(request: ChangeRequest): Change {
   switch (request.kind) {
-    case 'write':
-      return withFencing(writeChange(request.expected, request.value, request.lifetime), request.guard);
+    case 'write': {
+      const write = withFencing(writeChange(request.expected, request.value, request.lifetime), request.guard);
+      return request.isCombined === true ? asCombined(write) : write;
+    }
     case 'swap':
       return swapChange(request.version, request.value);
     case 'touch':
@@ -175,6 +179,7 @@ const KEPT = 8;
 const GUARD = 16;
 const NO_TIMEOUT = 32;
 const TTL = 64;
+const COMBINED = 128;
 
 export function pushRun(writer: TermWriter, id: number, request: OperationRequest, isCancellable: boolean): void {
   const { kind, key, timeoutMs } = request;
@@ -189,6 +194,7 @@ export function pushRun(writer: TermWriter, id: number, request: OperationReques
       (value !== null ? VALUE : 0) |
       (lifetime === 'kept' ? KEPT : lifetime !== null ? LIFETIME | (lifetime.isTtl === true ? TTL : 0) : 0) |
       (guard !== null ? GUARD : 0) |
+      (kind === 'write' && request.isCombined === true ? COMBINED : 0) |
       (hasNoTimeout ? NO_TIMEOUT : 0),
   );
   writeText(writer, key);
@@ -235,7 +241,16 @@ function readRun(reader: FieldReader, kind: OperationRequest['kind'], bits: numb
   if (kind === 'swap') return { kind, key, version: readCount(reader), value, timeoutMs };
   if (kind === 'write') {
     const expected = EXPECTED[reader.u8()] ?? readBallot(reader);
-    return { kind, key, value, lifetime: (bits & KEPT) !== 0 ? 'kept' : lifetime, expected, guard, timeoutMs };
+    const write = {
+      kind,
+      key,
+      value,
+      lifetime: (bits & KEPT) !== 0 ? 'kept' : lifetime,
+      expected,
+      guard,
+      timeoutMs,
+    } as const;
+    return (bits & COMBINED) === 0 ? write : { ...write, isCombined: true };
   }
   if (kind === 'touch') return { kind, key, lifetime, guard, timeoutMs };
   if (kind === 'fence') {

@@ -21,6 +21,8 @@ export interface Draft {
   readonly bind: Bind | Lifetime | null;
   /** Undefined keeps the key's fencing record, and null removes it. */
   readonly fencing?: FencingRecord | null;
+  /** Whether the draft is the result of several changes, whose intermediate values are never stored. */
+  readonly isCombined?: boolean;
 }
 
 /** The result of a change function. If `draft` is null, the cell stays as it is. */
@@ -120,6 +122,14 @@ export function writeChange(expected: Expected, value: unknown, lifetime: Lifeti
   };
 }
 
+/** Marks what the change writes as the result of several changes. */
+export function asCombined(change: Change): Change {
+  return (cell, b) => {
+    const { draft, result } = change(cell, b);
+    return { draft: draft && { ...draft, isCombined: true }, result };
+  };
+}
+
 /** Replaces the lifetime of a register, or removes it if `lifetime` is null. The value stays. */
 export function touchChange(lifetime: Lifetime | null): Change {
   return (cell) => {
@@ -186,12 +196,15 @@ export function makeCell(draft: Draft, before: Cell | null, b: Ballot, systemMs 
   const fencing = draft.fencing === undefined ? before?.fencing : draft.fencing;
   const hasFence = fencing !== undefined && fencing !== null;
   const bind = !live && hasFence ? { ...UNBOUND, until: systemMs + RETAIN_MS, life: b } : bindAt(draft.bind, b);
-  let history = live ? NO_HISTORY : [b];
+  let history = draft.isCombined === true ? [b, b] : live ? NO_HISTORY : [b];
   let historyCut = ZERO;
   if (before !== null) {
     const all = [b, ...historyOf(before)];
-    const dropped = all.length > HISTORY_MAX ? dropOldest(all) : ZERO;
-    historyCut = maxBallot(before.historyCut, dropped);
+    // Only the newest change is listed twice if it is combined (2.4), so that older changes keep their places.
+    if (all.length > 2 && sameBallot(all[1] as Ballot, all[2] as Ballot)) all.splice(1, 1);
+    if (draft.isCombined === true) all.unshift(b);
+    historyCut = before.historyCut;
+    while (all.length > HISTORY_MAX) historyCut = maxBallot(historyCut, dropOldest(all));
     history = all;
   }
   const cell: Cell = { live, once, value, created, bind, history, historyCut };

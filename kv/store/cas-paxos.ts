@@ -227,6 +227,7 @@ async function changeBySwaps(
         value: applied.value,
         lifetime,
         expected,
+        isCombined: applied.isCombined === true,
         guard,
         timeoutMs: leftMs(),
       } as const;

@@ -86,18 +86,21 @@ async function lead(own: Apply, queue: Waiter[], target: Combinable): Promise<Ap
 /** A deletion is the last change of a write, because a key that is created again must not keep the earlier lifetime. */
 function applyInOrder(all: readonly Apply[], cell: Cell | null): Applied & { readonly parts: readonly Applied[] } {
   const parts: Applied[] = [];
-  let [present, bytes] = [cell, 0];
+  let [present, bytes, writes] = [cell, 0, 0];
   for (const apply of all) {
     const applied = apply(present);
+    const deletes = applied.kind === 'write' && applied.value === null;
+    // A creation and a deletion together would write nothing, and a watch could not tell that it has missed them.
+    if (deletes && cell?.live !== true && writes > 0) break;
     parts.push(applied);
-    if (applied.kind === 'write' && applied.value === null)
-      return { kind: cell?.live === true ? 'write' : 'keep', value: null, parts };
-    if (applied.kind === 'write') present = { ...EMPTY, live: true, value: applied.value };
+    if (deletes) return { kind: cell?.live === true ? 'write' : 'keep', value: null, parts, isCombined: writes > 0 };
+    if (applied.kind === 'write') [present, writes] = [{ ...EMPTY, live: true, value: applied.value }, writes + 1];
     if ((bytes += valueBytes(present)) > BYTES_MAX) break;
   }
   return {
     kind: present === cell ? 'keep' : 'write',
     value: present?.live === true ? (present.value as string) : null,
     parts,
+    isCombined: writes > 1,
   };
 }

@@ -6,7 +6,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { StoreError, writeOnce } from '../../errors.ts';
 import { fenced } from './holding.ts';
 import { decodeValue, encodeValue } from '../../key.ts';
-import { writeChange, type Change } from '../../paxos/change.ts';
+import { asCombined, writeChange, type Change } from '../../paxos/change.ts';
 import { withFencing } from '../../paxos/fencing.ts';
 import type { Cell, FencingRecord, Lifetime } from '../../paxos/messages.ts';
 
@@ -20,6 +20,8 @@ export type ChangeFunction<T = unknown> = (value: T | null) => T | null;
 export type Applied = Result & {
   /** The results of the changes that were combined into this one. */
   readonly parts?: readonly Applied[];
+  /** Whether several of those changes wrote, so that watches miss a value. */
+  readonly isCombined?: boolean;
 };
 
 /** A change function as it applies to a cell. */
@@ -87,7 +89,8 @@ export function changeOf(apply: Apply, lifetime: Lifetime | null | 'kept', guard
   return (cell, b) => {
     const applied = caller.runInAsyncScope(apply, null, cell);
     if (applied.kind !== 'write') return { draft: null, result: applied };
-    const { draft, result } = withFencing(writeChange('any', applied.value, lifetime), guard)(cell, b);
+    const write = withFencing(writeChange('any', applied.value, lifetime), guard);
+    const { draft, result } = (applied.isCombined === true ? asCombined(write) : write)(cell, b);
     return { draft, result: result === 'fenced' ? fencedResult(cell, guard) : applied };
   };
 }

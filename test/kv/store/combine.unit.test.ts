@@ -4,6 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import { kv, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { encodeKey, unwrapChecked } from '../../../kv/key.ts';
 import { inspectKey } from '../../../kv/tools/admin/keys.ts';
+import { assertWatchMissesNothing, WATCHED } from '../kit/combined-watch.ts';
 
 const increment = (count: number | null) => (count ?? 0) + 1;
 
@@ -35,11 +36,14 @@ for (const threads of [0, 1])
       await Promise.all(Array.from({ length: 200 }, () => kv.update('many', increment)));
       let writes = 0;
       for await (const event of events) {
-        writes += 1;
+        if (event.kind === 'value') writes += 1;
         if (event.kind === 'value' && event.value === 200) break;
       }
       assert.ok(writes < 10, `${writes} writes`);
     });
+
+    for (const [name, changes] of WATCHED)
+      it(`show a watch each value or a gap: ${name}`, () => assertWatchMissesNothing(name, changes));
 
     it('do not pass a TTL on to a key that is deleted and created again', async () => {
       await kv.set('session', 1, { ttlMs: 600_000 });
