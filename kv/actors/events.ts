@@ -2,6 +2,7 @@
 import { abortWith, interruptible, type Scheduler } from '../../runtime/internal.ts';
 import { assertValidOptions, SIGNAL, type OptionRules } from '../calls/options.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
+import { onStreamsClosed } from '../calls/streams.ts';
 import { retryUntilAvailable } from '../coordination/retry.ts';
 import { decodeValue } from '../key.ts';
 import type { Address } from './addresses.ts';
@@ -72,12 +73,16 @@ async function* streamUntil(
   assertActorKey(`${address.type}.events`, address.key);
   assertValidOptions(`${address.type}.events`, options, RULES);
   const unlisten = abortWith(options.signal, ending);
+  let unregister = (): void => undefined;
   try {
-    yield* stream(currentScheduler(), address, clean(options.after ?? ''), ending.signal);
+    const at = currentScheduler();
+    unregister = onStreamsClosed(at, () => ending.abort());
+    yield* stream(at, address, clean(options.after ?? ''), ending.signal);
   } catch (error) {
     if (!ending.signal.aborted) throw error;
   } finally {
     unlisten();
+    unregister();
   }
 }
 

@@ -12,6 +12,7 @@ import type { RegisterKey } from '../backends/registers.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
 import { refuseNoNode } from '../calls/scheduler.ts';
 import { admit } from '../calls/capacity.ts';
+import { onStreamsClosed, signalOfCaller } from '../calls/streams.ts';
 import { within } from '../waiting.ts';
 import { assertValidOptions, DURATION, SIGNAL, SIGNAL_ONLY, type OptionRules } from '../calls/options.ts';
 import { assertArgument, coordinationError } from './error-messages.ts';
@@ -178,7 +179,7 @@ function observe<T = unknown>(
   assertValidOptions('leader.observe', options, SIGNAL_ONLY);
   const key = lockKey('leader.observe', 'leader', name);
   const ended = new AbortController();
-  const events = observeHolders<T>(key, [options.signal, ended.signal, currentSelf()?.signal]);
+  const events = observeHolders<T>(key, [options.signal, ended.signal, signalOfCaller('leader.observe')]);
   return interruptible(events, () => ended.abort()) as AsyncIterableIterator<LeaderInfo<T> | null, undefined>;
 }
 
@@ -198,7 +199,7 @@ async function* observeHolders<T>(
     wake();
   });
   onAbort(over.signal, () => (unsubscribe(), wake()));
-  const unlistens = ends.map((signal) => abortWith(signal, over));
+  const unlistens = [...ends.map((signal) => abortWith(signal, over)), onStreamsClosed(at, () => over.abort())];
   try {
     while (!over.signal.aborted) {
       const holder = buffered.shift();

@@ -7,7 +7,6 @@
  * - If the watch detects that it has skipped a change, it reports a `gap` first.
  */
 import {
-  currentSelf,
   hasStopped,
   onAbort,
   currentEnv,
@@ -22,6 +21,7 @@ import { encodeKey, type Checked } from '../../key.ts';
 import { readWatchOptions, type WatchOptions } from '../../bucket/operations/kv-options.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
 import { capacityOf, READER_BYTES, type Capacity } from '../../calls/capacity.ts';
+import { onStreamsClosed, signalOfCaller } from '../../calls/streams.ts';
 import { EventQueue } from './event-queue.ts';
 import type { WatchPlan } from '../../bucket/learner/subscription.ts';
 import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
@@ -42,7 +42,8 @@ import { endOfWatch, Watcher, type WatchEvent } from './watcher.ts';
  * watch waits. A reader that falls behind by `eventsMax` events or 64 MiB receives a gap with the reason `overflow`.
  *
  * The watch ends on `break` or `return()`, when `signal` aborts, when the calling process exits, or when the bucket
- * stops on this node. It may survive a quick restart of the bucket, so watch again only after it has ended.
+ * stops on this node. The Fastify and NestJS adapters also end it when their server closes. It may survive a quick
+ * restart of the bucket, so watch again only after it has ended.
  *
  * The first `next()` rejects with `invalid_value`, `no_node` or `no_bucket`. Any `next()` can reject with
  * `overloaded` if the watches of this thread and their unread events take a fifth of the heap.
@@ -64,7 +65,7 @@ export function watch<T = unknown>(
 class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
   readonly #selector: Checked<Selector>;
   readonly #options: WatchOptions;
-  readonly #caller: Self | undefined = currentSelf();
+  readonly #callerSignal = signalOfCaller('watch');
   /** The scheduler of the `watch` call. The first `next()` may be called in another context. */
   readonly #at = runningScheduler();
   #queue: EventQueue<WatchEvent> | null = null;
@@ -112,12 +113,12 @@ class Watch<T> implements AsyncIterableIterator<WatchEvent<T>, undefined> {
     const queue = new EventQueue<WatchEvent>(plan.value.eventsMax, capacity);
     const { signal } = this.#options;
     const stop = (): void => this.#stop();
-    const ends = [signal, this.#caller?.signal].filter((one) => one !== undefined);
+    const ends = [signal, this.#callerSignal].filter((one) => one !== undefined);
     if (ends.some(({ aborted }) => aborted)) {
       queue.end();
       return queue;
     }
-    const unlisten = ends.map((one) => onAbort(one, stop));
+    const unlisten = [...ends.map((one) => onAbort(one, stop)), onStreamsClosed(at, stop)];
     capacity.add(READER_BYTES);
     at.spawn(async (self) => {
       this.#process = self;

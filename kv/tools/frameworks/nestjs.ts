@@ -5,6 +5,7 @@ import type { Quorate } from '../../node/quorate.ts';
 import { startQuorate } from '../start.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
 import { claimTick } from './claim-tick.ts';
+import { beginClosing } from './closing.ts';
 import { latestTick, type CronMetadata } from './nestjs-ticks.ts';
 
 /** The injection token of the running node: `@Inject(QUORATE) quorate: Quorate`. */
@@ -28,10 +29,14 @@ export interface QuorateDynamicModule {
 export class QuorateModule {
   /**
    * Starts a node with the options of `startQuorate` and provides it to all modules as `QUORATE`. The node shuts down
-   * in `onApplicationShutdown`, after Nest has stopped its cron jobs and closed its server.
+   * in `onApplicationShutdown`, after Nest has stopped its cron jobs and closed its server. Watches and event
+   * streams end 2 s after Nest has begun to close the server, so that a response that streams them ends too.
    */
   static forRoot(options: QuorateOptions = {}): QuorateDynamicModule {
-    const shutdownHook = (quorate: Quorate): object => ({ onApplicationShutdown: () => quorate.stop() });
+    const shutdownHook = (quorate: Quorate): object => ({
+      beforeApplicationShutdown: () => beginClosing(quorate),
+      onApplicationShutdown: () => quorate.stop(),
+    });
     return {
       module: QuorateModule,
       global: true,

@@ -5,6 +5,7 @@ import { fastify } from 'fastify';
 import { fastifyQuorate } from '../../../../kv/tools/frameworks/fastify.ts';
 import { kv } from '../../../../kv/index.ts';
 import { until } from '../../../kit/wait.ts';
+import { prepareStreams, subscribeToAll } from './streams.ts';
 
 const ALONE = { dataDir: null, logger: false } as const;
 
@@ -29,3 +30,18 @@ test('invalid options fail the start of the server', async () => {
   const app = fastify().register(fastifyQuorate, { ...ALONE, leaseMs: -1 });
   await assert.rejects(async () => app.ready(), { code: 'badarg' });
 });
+
+test(
+  'open streams end when the server closes, and their connections do not delay it',
+  { timeout: 30_000 },
+  async () => {
+    const app = fastify();
+    await app.register(fastifyQuorate, ALONE);
+    await app.quorate.ready();
+    const open = await prepareStreams();
+    app.get('/*', (request, reply) => reply.send(open(request.url)));
+    const responses = await subscribeToAll(await app.listen({ host: '127.0.0.1', port: 0 }));
+    await app.close();
+    for (const { body } of responses) assert.match(await body, /still works/);
+  },
+);

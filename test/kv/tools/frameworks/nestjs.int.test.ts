@@ -1,5 +1,8 @@
 /** The NestJS module and decorator in real Nest applications. Their jobs are fired by hand. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { Inject, Module, type INestApplicationContext, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
@@ -7,6 +10,7 @@ import { Cron, CronExpression, ScheduleModule, SchedulerRegistry, type CronOptio
 import { latestTick } from '../../../../kv/tools/frameworks/nestjs-ticks.ts';
 import { OncePerTick, QUORATE, QuorateModule } from '../../../../kv/tools/frameworks/nestjs.ts';
 import { kv, type Quorate } from '../../../../kv/index.ts';
+import { prepareStreams, subscribeToAll } from './streams.ts';
 
 const ALONE = { dataDir: null, logger: false } as const;
 
@@ -39,6 +43,24 @@ test('every module can inject the node, which runs until the application has shu
   await service.quorate.ready();
   await app.close();
   assert.deepEqual([service.saved, service.quorate.node.isStopping], ['saved', true]);
+});
+
+test('open streams end before the application waits for its server', { timeout: 30_000 }, async (t) => {
+  const server = createServer({ keepAliveTimeout: 60_000 });
+  // Like the server of a platform adapter, this one closes between the two shutdown hooks of the module.
+  class Platform {
+    onApplicationShutdown(): Promise<unknown> {
+      return once(server.close(), 'close');
+    }
+  }
+  const app = await startApp(t, Platform);
+  await app.get<Quorate>(QUORATE).ready();
+  const open = await prepareStreams();
+  server.on('request', (request, response) => open(request.url ?? '').pipe(response));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const responses = await subscribeToAll(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await app.close();
+  for (const { body } of responses) assert.match(await body, /still works/);
 });
 
 test('a method runs once per tick in either decorator order, and always when it is called directly', async (t) => {
