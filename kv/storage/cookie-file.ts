@@ -2,6 +2,7 @@
  * The cookie that the nodes of one machine share through a directory. The first start creates it. The file must be
  * accessible only to its owner, and must not be a link or lie behind a link that another user has created.
  */
+import { isUtf8 } from 'node:buffer';
 import { constants } from 'node:fs';
 import { link, lstat, open, readlink, rm, writeFile, type FileHandle } from 'node:fs/promises';
 import { dirname, isAbsolute, join, sep } from 'node:path';
@@ -43,7 +44,9 @@ export async function readCookieIn(directory: string): Promise<string | null> {
     const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
       await keepPrivate(path, file);
-      const cookie = (await file.readFile('utf8')).trim();
+      const bytes = await file.readFile();
+      if (!isUtf8(bytes)) throw storageError('cookie_file_not_utf8', { path });
+      const cookie = bytes.toString().trim();
       if (/[^\0]/.test(cookie)) return cookie;
       throw storageError('cookie_empty', { path });
     } finally {

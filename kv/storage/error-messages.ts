@@ -26,6 +26,7 @@ export const STORAGE_ERRORS = {
     '<path> is a link that may lead to the cookie of another user. Remove the link, or choose another data directory.',
   ],
   cookie_empty: ['state_unusable', '<path> is empty. Stop the nodes that use it, and remove the file.'],
+  cookie_file_not_utf8: ['state_unusable', '<path> is not UTF-8 text. Save it as UTF-8.'],
   file_missing: ['state_damaged', '<path> is missing. Mount or restore the directory.'],
   file_corrupt: ['state_damaged', '<path> is corrupt or truncated.'],
   hard_state_missing: [

@@ -1,6 +1,7 @@
 /** `quorate actors` and `quorate parked` read and repair durable actors. Only `call` needs a running instance. */
+import { isUtf8 } from 'node:buffer';
 import { hostname, userInfo } from 'node:os';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/addresses.ts';
 import { listParked, type ParkedMessage } from '../../actors/mail/parked.ts';
@@ -58,15 +59,17 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     if (method.startsWith('<')) throw refused(`${label} is not a method.`);
     if ((await hostsOf(at, address.type)).length === 0)
       throw refused(`No running instance hosts ${address.type}. Start one.`);
-    const result = await callActor(at, address, method, args.map(parseTyped)).catch((error: unknown) => {
-      throw error instanceof StoreError ? error : refused(`${label} threw: ${messageOf(error)}`);
-    });
+    const result = await callActor(at, address, method, args.map(checkedArgument).map(parseTyped)).catch(
+      (error: unknown) => {
+        throw error instanceof StoreError ? error : refused(`${label} threw: ${messageOf(error)}`);
+      },
+    );
     if (command.json) printJson(toJson(result ?? null));
     else if (result !== undefined) printLines([asTyped(result)]);
   },
   async 'actors replace'(at, command, address) {
     const [, , state = ''] = command.args;
-    const value = parseJson(state === '-' ? await text(process.stdin) : state);
+    const value = parseJson(state === '-' ? await readInput() : checkedArgument(state));
     const etag = (command.etag ?? '').trim().toLowerCase();
     await repair(
       at,
@@ -105,6 +108,19 @@ export function runActorsCommand(command: DataCommand): Promise<number> {
     await ACTIONS[`${command.command} ${command.action}`]?.(at, command, { type: type ?? '', key });
     return EXIT_CODES.ok.code;
   });
+}
+
+async function readInput(): Promise<string> {
+  const bytes = await buffer(process.stdin);
+  if (!isUtf8(bytes)) throw new CommandError('usage', 'The standard input is not UTF-8 text. Save it as UTF-8.');
+  return new TextDecoder().decode(bytes);
+}
+
+/** Node.js has already replaced each byte of an argument that is not UTF-8 with U+FFFD. */
+function checkedArgument(text: string): string {
+  if (!text.includes('\uFFFD')) return text;
+  const remedy = 'Convert it to UTF-8. For the replacement character itself, write \\ufffd in a JSON string.';
+  throw new CommandError('usage', `An argument is not UTF-8 text. ${remedy}`);
 }
 
 function unpark(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {

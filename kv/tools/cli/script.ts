@@ -1,4 +1,5 @@
 /** Runs code from `--eval` or from a pipe, and prints the results. */
+import { isUtf8 } from 'node:buffer';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { inspect } from 'node:util';
@@ -91,7 +92,17 @@ export async function runPiped(evaluate: Evaluate, input: Readable, options: Pip
   if (input.errored !== null) throw input.errored;
   let pending = '';
   let isOk = true;
-  for await (const line of createInterface({ input, signal, crlfDelay: Infinity })) {
+  let lineNumber = 0;
+  // Each line is decoded separately, because readline would replace invalid bytes silently.
+  for await (const raw of createInterface({ input: input.setEncoding('latin1'), signal, crlfDelay: Infinity })) {
+    const bytes = Buffer.from(raw, 'latin1');
+    lineNumber += 1;
+    if (!isUtf8(bytes)) {
+      const remedy = 'This line and the remaining lines were not run. Save the input as UTF-8.';
+      output.reply({ kind: 'error', text: `Line ${lineNumber} of the input is not UTF-8 text. ${remedy}` });
+      return false;
+    }
+    const line = bytes.toString();
     const code = pending === '' ? (mayBeQuoted ? unquote(line) : line) : `${pending}\n${line}`;
     if (code.trim() === '') continue;
     const reply = await evaluate(code);

@@ -7,6 +7,7 @@
  * - Except for each node's event log, data is collected only when a browser requests it.
  * - The control characters of every string in a JSON response are escaped. All but whole values are truncated.
  */
+import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { hasCode, type LocalNode } from '../../../runtime/index.ts';
@@ -190,15 +191,18 @@ function sendFile({ headers }: IncomingMessage, response: ServerResponse, path: 
   respond(response, 200, type, acceptsGzip ? packed : gunzipSync(packed));
 }
 
-/** Resolves to undefined if the body is not JSON or is too long. */
+/** Resolves to undefined if the body is not JSON or is too long. Rejects with `invalid_value` if it is not UTF-8. */
 async function readJson(request: IncomingMessage): Promise<unknown> {
-  let text = '';
-  for await (const chunk of request.setEncoding('utf8')) {
-    text += chunk;
-    if (text.length > BODY_BYTES_MAX) return undefined;
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    chunks.push(chunk);
+    if ((size += chunk.length) > BODY_BYTES_MAX) return undefined;
   }
+  const body = Buffer.concat(chunks);
+  if (!isUtf8(body)) throw new StoreError('invalid_value', 'not-applied', 'The request is not UTF-8 text.');
   try {
-    return JSON.parse(text);
+    return JSON.parse(new TextDecoder().decode(body));
   } catch {
     return undefined;
   }

@@ -102,3 +102,15 @@ test('reading from an input that never ends stops when the signal aborts', async
   stop.abort();
   assert.equal(await done, true);
 });
+
+test('piped code runs up to the first line that is not UTF-8', async () => {
+  const { evaluate, seen } = createEcho();
+  const [out, err] = [collect(), collect()];
+  const input = new PassThrough();
+  for (const byte of Buffer.from('\uFEFFKöln\r\n')) input.write(Buffer.of(byte));
+  input.end(Buffer.from('Köln\nBonn\n', 'latin1'));
+  const options = { output: createTextOutput(out.stream, err.stream), signal: never, mayBeQuoted: false };
+  assert.equal(await runPiped(evaluate, input, options), false);
+  assert.deepEqual(seen, ['begin \uFEFFKöln', 'end \uFEFFKöln']);
+  assert.match(err.text(), /Line 2 .* UTF-8/);
+});

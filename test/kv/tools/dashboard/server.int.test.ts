@@ -203,6 +203,9 @@ test('the dashboard stops processes, releases locks and runs schedules only if a
       const stopped = await Promise.all(anchors.map((one) => act({ kind: 'stop', node: one.node, id: one.id })));
       assert.deepEqual(stopped, [false, false, false]);
       assert.equal((await post(url, { kind: 'format the disk' })).status, 400);
+      const body = Buffer.from(JSON.stringify({ kind: 'stop', node: 'Köln', id: '0.1.2' }), 'latin1');
+      const latin1 = await fetch(`${url}do`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+      assert.deepEqual([latin1.status, (await latin1.text()).includes('UTF-8')], [400, true]);
     },
     { actions: true },
   );
