@@ -91,7 +91,8 @@ export interface LockCommand extends TargetNode {
   /** If undefined, the command waits indefinitely. */
   readonly waitMs: number | undefined;
   /** Other nodes can get the lock this long after the last renewal. */
-  readonly leaseMs: number;
+  /** Default: that of the store's mode. */
+  readonly leaseMs: number | undefined;
   /** The exit code if the lock is not available. */
   readonly busyCode: number;
 }

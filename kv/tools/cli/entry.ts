@@ -4,6 +4,7 @@ import { machineTag, realEnv, sleep } from '../../../runtime/internal.ts';
 import { listBuckets } from '../../backends/buckets/names.ts';
 import { EXTERNAL_MODE } from '../../bucket/external.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
+import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
 import type { StoreOptions } from '../../node/cluster-tree.ts';
@@ -43,7 +44,8 @@ export interface Entry {
 }
 
 export interface EntryOptions {
-  readonly leaseMs: number;
+  /** Default: that of the store's mode. */
+  readonly leaseMs: number | undefined;
   readonly quorumMs: number;
   /** Whether the store may be new. */
   readonly mayCreate: boolean;
@@ -80,14 +82,14 @@ function startNode({ node }: Deployment, { tls }: QuorateOptions = {}): Promise<
 
 async function enterBackend(options: QuorateOptions, { leaseMs, mayCreate }: EntryOptions): Promise<Entry> {
   const name = await uniqueName('127.0.0.1', 0, guestTag(machineTag(), process.pid));
-  const deployment = await planExternal({ ...options, name, leaseMs });
-  const { external } = deployment.store as Extract<StoreOptions, { external: unknown }>;
+  const deployment = await planExternal({ ...options, name, ...(leaseMs !== undefined && { leaseMs }) });
+  const store = deployment.store as Extract<StoreOptions, { external: unknown }>;
   const node = await startNode(deployment, options);
   node.spawn(standIn, { name: EXTERNAL_MODE });
   const running = (): ExternalStore => externalStores.get(node.scheduler) as ExternalStore;
   return {
     node,
-    store: { leaseMs, external: { ...external, mustExist: !mayCreate } },
+    store: { ...store, external: { ...store.external, mustExist: !mayCreate } },
     ownsBuckets: true,
     contact: () => running().instances.ofApplication()[0] ?? name,
     buckets: async () => withStandard(await listBuckets(running().backend)),
@@ -97,7 +99,12 @@ async function enterBackend(options: QuorateOptions, { leaseMs, mayCreate }: Ent
 
 /** An application that starts meanwhile joins the guest, and takes the directory over when the guest has stopped. */
 async function enterDirectory(dataDir: string, cookie: string | null, { leaseMs }: EntryOptions): Promise<Entry> {
-  const options = { local: true, dataDir, leaseMs, ...(cookie !== null && { cookie }) };
+  const options = {
+    local: true,
+    dataDir,
+    ...(leaseMs !== undefined && { leaseMs }),
+    ...(cookie !== null && { cookie }),
+  };
   const deployment = await planLocal(options, findSurroundings(process.env));
   const node = await startNode(deployment);
   return {
@@ -130,7 +137,7 @@ async function joinVoters(connection: Connection, { leaseMs, quorumMs }: EntryOp
   let contact = connection.name;
   return {
     node,
-    store: { options, storage: 'memory', leaseMs },
+    store: { options, storage: 'memory', leaseMs: leaseMs ?? LEASE_MS_DEFAULT },
     ownsBuckets: false,
     contact: () => contact,
     buckets: async () => buckets.flatMap(({ bucket, nodes }) => (nodes.length > 0 ? bucket : [])),

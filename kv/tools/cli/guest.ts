@@ -3,7 +3,6 @@ import { hasCode, type LocalNode } from '../../../runtime/index.ts';
 import { runProcess } from '../../../runtime/internal.ts';
 import { Bucket } from '../../bucket/bucket.ts';
 import { waitForBucket } from '../../bucket/operations/wait-for-bucket.ts';
-import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
 import { StoreError } from '../../errors.ts';
 import type { ClusterStatus } from '../../membership/status.ts';
@@ -18,6 +17,7 @@ import { CommandError } from './exit-codes.ts';
 const QUORUM_MS = 5000;
 
 export interface Guest extends Pick<Entry, 'node' | 'ownsBuckets' | 'contact' | 'buckets'> {
+  readonly leaseMs: number;
   /** The status as the guest sees it. */
   status(): Promise<ClusterStatus>;
   /** Makes buckets usable. Rejects with `refused` or `unreachable`. */
@@ -28,7 +28,8 @@ export interface Guest extends Pick<Entry, 'node' | 'ownsBuckets' | 'contact' | 
 
 export interface GuestOptions extends TargetNode {
   readonly quorumMs?: number;
-  readonly leaseMs?: number;
+  /** Default: that of the store's mode. */
+  readonly leaseMs?: number | undefined;
   /** Whether the store may be new. */
   readonly mayCreate?: boolean;
   /** See `EntryOptions`. */
@@ -39,7 +40,7 @@ export interface GuestOptions extends TargetNode {
 
 /** Rejects as `enterStore` does, and with `unreachable` if there is no quorum. */
 export async function startGuest(options: GuestOptions): Promise<Guest> {
-  const { leaseMs = LEASE_MS_DEFAULT, mayCreate = false, mayLackLocks = false, mustBeNamed = false } = options;
+  const { leaseMs, mayCreate = false, mayLackLocks = false, mustBeNamed = false } = options;
   const quorumMs = Math.max(QUORUM_MS, options.quorumMs ?? 0);
   const entry = await enterStore(options, { leaseMs, quorumMs, mayCreate, mustBeNamed });
   const { node } = entry;
@@ -54,6 +55,7 @@ export async function startGuest(options: GuestOptions): Promise<Guest> {
     await waitForBuckets(node, opened, quorumMs);
     return {
       ...entry,
+      leaseMs: entry.store.leaseMs,
       status: () => statusAt({ node, name: node.name }),
       async open(buckets) {
         const known = entry.ownsBuckets ? buckets : await entry.buckets();

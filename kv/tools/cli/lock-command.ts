@@ -22,7 +22,6 @@ const GRACE = 0.16;
 const POLL = 0.01;
 
 export async function runLockCommand(command: LockCommand): Promise<number> {
-  const work = new LockedWork(command, realEnv);
   // Until the lock is requested, there is nothing to release.
   let onSignal = (signal: NodeJS.Signals): void => process.exit(exitCodeOf(signal));
   const listener = (signal: NodeJS.Signals): void => onSignal(signal);
@@ -30,6 +29,7 @@ export async function runLockCommand(command: LockCommand): Promise<number> {
   // Ctrl-Z would suspend the renewals, but not the child.
   process.on('SIGTSTP', () => undefined);
   const guest = await startGuest({ ...command, quorumMs: command.waitMs ?? 0 });
+  const work = new LockedWork(command, guest.leaseMs, realEnv);
   onSignal = (signal) => work.onSignal(signal);
   try {
     return await work.run();
@@ -46,13 +46,15 @@ function printOnTerminal(text: string): void {
 
 class LockedWork {
   readonly #command: LockCommand;
+  readonly #leaseMs: number;
   readonly #env: Env;
   readonly #waiting: AbortController = new AbortController();
   #interruptedBy: NodeJS.Signals = 'SIGINT';
   #program: ProcessGroup | null = null;
   #ended: Promise<number> | null = null;
 
-  constructor(command: LockCommand, env: Env) {
+  constructor(command: LockCommand, leaseMs: number, env: Env) {
+    this.#leaseMs = leaseMs;
     this.#command = command;
     this.#env = env;
   }
@@ -100,7 +102,7 @@ class LockedWork {
   async #runUnder(hold: Hold): Promise<number> {
     const program = new ProcessGroup(this.#env, this.#command.run, { QUORATE_LOCK_TOKEN: String(hold.token) });
     this.#program = program;
-    const stopWatching = endBeforeExpiry(program, hold, this.#command.leaseMs, this.#env);
+    const stopWatching = endBeforeExpiry(program, hold, this.#leaseMs, this.#env);
     const code = await program.ended;
     await program.end(LEFT_BEHIND_MS);
     program.close();

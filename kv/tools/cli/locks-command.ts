@@ -1,7 +1,6 @@
 /** `quorate locks` and `quorate singletons` list the holders and waiters, and take a lock away with `--release`. */
 import { hasCode } from '../../../runtime/index.ts';
 import { describeValue, realEnv, sleep } from '../../../runtime/internal.ts';
-import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { listLocks, forceRelease, type LockRequestStatus, type LockStatus } from '../../coordination/locks/query.ts';
 import type { ListCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
@@ -16,8 +15,8 @@ interface Row extends LockStatus {
 const KINDS = { locks: 'lock', singletons: 'singleton' } as const;
 
 export async function runListCommand(command: ListCommand): Promise<number> {
-  if (command.release !== undefined) await release(command, LEASE_MS_DEFAULT);
-  else await withRows(command, LEASE_MS_DEFAULT, (rows) => printRows(command, rows));
+  if (command.release !== undefined) await release(command);
+  else await withRows(command, undefined, (rows) => printRows(command, rows));
   return EXIT_CODES.ok.code;
 }
 
@@ -27,9 +26,16 @@ function printRows({ command, json }: ListCommand, rows: readonly Row[]): void {
   else printLines(rows.flatMap(describeRow));
 }
 
-function withRows<T>(command: ListCommand, leaseMs: number, use: (rows: Row[]) => T | Promise<T>): Promise<T> {
-  return withGuest({ ...command, leaseMs }, async () =>
-    use((await listLocks(KINDS[command.command])).map((lock) => ({ ...lock, name: nameOf(lock.key) }))),
+function withRows<T>(
+  command: ListCommand,
+  leaseMs: number | undefined,
+  use: (rows: Row[], leaseMs: number) => T | Promise<T>,
+): Promise<T> {
+  return withGuest({ ...command, leaseMs }, async (guest) =>
+    use(
+      (await listLocks(KINDS[command.command])).map((lock) => ({ ...lock, name: nameOf(lock.key) })),
+      guest.leaseMs,
+    ),
   );
 }
 
@@ -42,18 +48,19 @@ function nameOf(key: unknown): string {
  * The guest needs a lease at least as long as the holder's, and joins again if its own is shorter. Then the holder has
  * its full time to stop even if this command is killed.
  */
-async function release(command: ListCommand, leaseMs: number, seen?: Row): Promise<void> {
-  const row = await withRows(command, leaseMs, async (rows) => {
+async function release(command: ListCommand, leaseMs?: number, seen?: Row): Promise<void> {
+  const outlasting = await withRows(command, leaseMs, async (rows, ownLeaseMs) => {
     const found = rowToRelease(command, rows);
     if (seen?.holders.some(({ token }) => found.holders.some((holder) => holder.token === token)) === false)
       throw new CommandError(
         'refused',
         `${found.name} was released in the meantime, and ${holdersIn(found)} holds it now.`,
       );
-    if (longestLeaseIn(found) <= leaseMs) await releaseRow(command, found);
-    return found;
+    if (longestLeaseIn(found) > ownLeaseMs) return found;
+    await releaseRow(command, found);
+    return null;
   });
-  if (longestLeaseIn(row) > leaseMs) await release(command, longestLeaseIn(row), row);
+  if (outlasting !== null) await release(command, longestLeaseIn(outlasting), outlasting);
 }
 
 const longestLeaseIn = ({ holders }: Row): number => Math.max(...holders.map(({ leaseMs }) => leaseMs));

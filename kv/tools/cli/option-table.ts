@@ -1,5 +1,6 @@
 /** The commands and their options. These tables drive parsing, validation and the help text. */
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/lease.ts';
+import { POSTGRES_LEASE_MS } from '../../node/modes/external.ts';
 import { peerName } from '../../membership/peer-names.ts';
 import { readPeers } from '../../node/modes/peers.ts';
 import { parseOption } from '../../node/settings.ts';
@@ -193,7 +194,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'lease',
     value: 'MS',
-    help: `lease duration; the lock expires this long after a failure (default: ${LEASE_MS_DEFAULT})`,
+    help: `time until the lock expires after a failure (default: ${LEASE_MS_DEFAULT}, on Postgres ${POSTGRES_LEASE_MS})`,
     commands: ['lock'],
     check: integerBetween(LEASE_MS_MIN, 3_600_000),
   },
@@ -240,7 +241,7 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'actions',
-    help: 'let the dashboard stop processes, release locks, move singletons and run schedules',
+    help: 'let dashboard users overwrite or destroy actors, and control all running work',
     commands: ['observe'],
   },
   {

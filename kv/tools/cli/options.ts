@@ -1,6 +1,5 @@
 /** Parses and validates the arguments, before anything is started. */
 import { parseArgs } from 'node:util';
-import { LEASE_MS_DEFAULT } from '../../coordination/leases/lease.ts';
 import { peerName } from '../../membership/peer-names.ts';
 import { VOTERS_MAX } from '../../paxos/quorum.ts';
 import type {
@@ -180,7 +179,7 @@ function parseLock([key = '', ...run]: readonly string[], values: Values, args: 
     isShared: values['shared'] === true,
     ifAvailable: values['if-available'] === true || Number(wait) === 0,
     waitMs: wait === undefined ? undefined : Number(wait),
-    leaseMs: Number(values['lease'] ?? LEASE_MS_DEFAULT),
+    leaseMs: values['lease'] === undefined ? undefined : Number(values['lease']),
     busyCode: Number(values['conflict-exit-code'] ?? EXIT_CODES.notFree.code),
   };
 }

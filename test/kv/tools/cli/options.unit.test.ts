@@ -60,7 +60,7 @@ test('lock takes a name, its options, and a command with options of its own', ()
     run: ['ls', '--help', '--', '-l'],
     permits: undefined,
     waitMs: undefined,
-    leaseMs: 5000,
+    leaseMs: undefined,
     busyCode: 75,
   });
   assert.deepEqual(parseCommand('lock --permits 3 job --wait 0 --conflict-exit-code 1 --lease 9000 -- ls'.split(' ')), {
