@@ -21,7 +21,7 @@ import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messa
 import { lowWaterAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
-import { RESERVATION_MS_MAX } from '../paxos/messages.ts';
+import { RESERVATION_MS_MAX } from './acceptor/reservations.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { isCount } from '../servers/shape.ts';

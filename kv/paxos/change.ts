@@ -122,14 +122,6 @@ export function writeChange(expected: Expected, value: unknown, lifetime: Lifeti
   };
 }
 
-/** Marks what the change writes as the result of several changes. */
-export function asCombined(change: Change): Change {
-  return (cell, b) => {
-    const { draft, result } = change(cell, b);
-    return { draft: draft && { ...draft, isCombined: true }, result };
-  };
-}
-
 /** Replaces the lifetime of a register, or removes it if `lifetime` is null. The value stays. */
 export function touchChange(lifetime: Lifetime | null): Change {
   return (cell) => {

@@ -132,19 +132,12 @@ export interface Prepare {
   readonly ballot: Ballot;
   /** The fast cell, which a member accepts immediately if it has no acceptance for the key (3.3). */
   readonly fast: Cell | null;
-  /** Only the shells set and read this field. */
-  readonly reservation?: Reservation;
+  /**
+   * Asks a member that promises the ballot to refuse the Prepares of other proposers for `forMs` (3.17). `waitedMs` is
+   * how long the change has waited. Only the shells set and read this field.
+   */
+  readonly reservation?: { readonly waitedMs: number; readonly forMs: number };
 }
-
-/** Asks an acceptor that promises the ballot to refuse the Prepares of other proposers for a while (3.17). */
-export interface Reservation {
-  /** How long the change has waited. */
-  readonly waitedMs: number;
-  readonly forMs: number;
-}
-
-/** A proposer that crashes after its Prepare blocks the key for at most this long. */
-export const RESERVATION_MS_MAX = 500;
 
 /** Phase 2 of Paxos. */
 export interface Accept {

@@ -6,7 +6,8 @@ import { AsyncResource } from 'node:async_hooks';
 import { StoreError, writeOnce } from '../../errors.ts';
 import { fenced } from './holding.ts';
 import { decodeValue, encodeValue } from '../../key.ts';
-import { asCombined, writeChange, type Change } from '../../paxos/change.ts';
+import { writeChange, type Change } from '../../paxos/change.ts';
+import { asCombined } from '../combined.ts';
 import { withFencing } from '../../paxos/fencing.ts';
 import type { Cell, FencingRecord, Lifetime } from '../../paxos/messages.ts';
 

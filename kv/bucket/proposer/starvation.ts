@@ -5,8 +5,11 @@
 import { KeyMap } from '../../key-map.ts';
 import { versionOf } from '../../paxos/change.ts';
 import type { Outcome } from '../../paxos/decide.ts';
-import { RESERVATION_MS_MAX, type Reservation } from '../../paxos/messages.ts';
+import type { Prepare } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
+import { RESERVATION_MS_MAX } from '../acceptor/reservations.ts';
+
+type Reservation = NonNullable<Prepare['reservation']>;
 
 /** Consecutive changes of a key that wrote nothing, and that each found a newer version than the one before. */
 interface Conflicts {

@@ -1,7 +1,8 @@
 /** The rules of reservations, which the TypeScript acceptor and the Lua acceptor share. */
 import assert from 'node:assert/strict';
 import { makeCell } from '../../../kv/paxos/change.ts';
-import { RESERVATION_MS_MAX, type RegisterRequest } from '../../../kv/paxos/messages.ts';
+import { RESERVATION_MS_MAX } from '../../../kv/bucket/acceptor/reservations.ts';
+import type { RegisterRequest } from '../../../kv/paxos/messages.ts';
 
 export interface ReservingAcceptor {
   readonly epoch: number;
