@@ -52,7 +52,7 @@ export interface WithLockOptions extends WaitForLock {
 /** Even a free lock takes a round trip, so a wait of 0 ms would time out or succeed by chance. */
 const TIMEOUT: OptionRule = [
   isPositive,
-  'a positive number of milliseconds (to try once without waiting, call withLock with ifAvailable: true)',
+  'a number of milliseconds above 0 (to try once without waiting, call withLock with ifAvailable: true)',
 ];
 
 export const WAIT_RULES: OptionRules = { signal: SIGNAL, timeoutMs: TIMEOUT, takeover: oneOf('exclusive', 'fenced') };

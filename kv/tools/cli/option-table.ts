@@ -1,6 +1,5 @@
 /** The commands and their options. These tables drive parsing, validation and the help text. */
 import { LEASE_MS_DEFAULT, LEASE_MS_MIN } from '../../coordination/leases/lease.ts';
-import { POSTGRES_LEASE_MS } from '../../node/modes/external.ts';
 import { peerName } from '../../membership/peer-names.ts';
 import { readPeers } from '../../node/modes/peers.ts';
 import { parseOption } from '../../node/settings.ts';
@@ -194,7 +193,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'lease',
     value: 'MS',
-    help: `time until the lock expires after a failure (default: ${LEASE_MS_DEFAULT}, on Postgres ${POSTGRES_LEASE_MS})`,
+    help: `time until the lock expires after a failure (default: ${LEASE_MS_DEFAULT}, on Postgres 15000)`,
     commands: ['lock'],
     check: integerBetween(LEASE_MS_MIN, 3_600_000),
   },
