@@ -21,7 +21,6 @@ import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messa
 import { lowWaterAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
-import { RESERVATION_MS_MAX } from './acceptor/reservations.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
 import { VOTERS_MAX } from '../paxos/quorum.ts';
 import { isCount } from '../servers/shape.ts';
@@ -52,6 +51,8 @@ export const REQUESTS_MAX = 64;
  * Ignoring the rest is safe, since the protocol allows any hint to be lost.
  */
 export const HINTS_MAX = 256;
+/** A proposer that crashes after its Prepare blocks the key for at most this long. */
+export const RESERVATION_MS_MAX = 500;
 
 const REQUEST: Atom = nameAtom('request');
 const REPLY: Atom = nameAtom('reply');

@@ -20,8 +20,6 @@ interface Reserved {
   readonly untilMs: number;
 }
 
-/** A proposer that crashes after its Prepare blocks the key for at most this long. */
-export const RESERVATION_MS_MAX = 500;
 const KEYS_MAX = 1024;
 
 export class Reservations {

@@ -7,7 +7,7 @@ import { versionOf } from '../../paxos/change.ts';
 import type { Outcome } from '../../paxos/decide.ts';
 import type { Prepare } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
-import { RESERVATION_MS_MAX } from '../acceptor/reservations.ts';
+import { RESERVATION_MS_MAX } from '../wire.ts';
 
 type Reservation = NonNullable<Prepare['reservation']>;
 

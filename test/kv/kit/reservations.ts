@@ -1,7 +1,7 @@
 /** The rules of reservations, which the TypeScript acceptor and the Lua acceptor share. */
 import assert from 'node:assert/strict';
 import { makeCell } from '../../../kv/paxos/change.ts';
-import { RESERVATION_MS_MAX } from '../../../kv/bucket/acceptor/reservations.ts';
+import { RESERVATION_MS_MAX } from '../../../kv/bucket/wire.ts';
 import type { RegisterRequest } from '../../../kv/paxos/messages.ts';
 
 export interface ReservingAcceptor {
