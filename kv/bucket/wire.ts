@@ -51,6 +51,8 @@ export const REQUESTS_MAX = 64;
  * Ignoring the rest is safe, since the protocol allows any hint to be lost.
  */
 export const HINTS_MAX = 256;
+/** A proposer that crashes after its Prepare blocks the key for at most this long. */
+export const RESERVATION_MS_MAX = 500;
 
 const REQUEST: Atom = nameAtom('request');
 const REPLY: Atom = nameAtom('reply');
@@ -63,6 +65,7 @@ const CHOSEN = 5;
 const FORGET = 6;
 const PREPARE_FAST = 7;
 const PREPARE_NEW_BOUND = 8;
+const PREPARE_RESERVING = 9;
 
 const TAKEN = 1;
 const PROMISE = 2;
@@ -161,7 +164,12 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
   const { key, ballot } = message;
   switch (message.kind) {
     case 'prepare': {
-      const { fast } = message;
+      const { fast, reservation } = message;
+      if (reservation !== undefined) {
+        pushHeader(writer, PREPARE_RESERVING, ballot, key);
+        writeCount(writer, reservation.waitedMs);
+        return writeCount(writer, reservation.forMs);
+      }
       const code = codeOfPrepare(fast, ballot);
       pushHeader(writer, code, ballot, key);
       if (code === PREPARE_FAST) writeCell(writer, fast as Cell);
@@ -217,6 +225,10 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
   switch (code) {
     case PREPARE:
       return { kind: 'prepare', epoch, key, ballot, fast: null };
+    case PREPARE_RESERVING: {
+      const reservation = { waitedMs: readCount(reader), forMs: Math.min(readCount(reader), RESERVATION_MS_MAX) };
+      return { kind: 'prepare', epoch, key, ballot, fast: null, reservation };
+    }
     case PREPARE_NEW:
     case PREPARE_NEW_BOUND:
       return { kind: 'prepare', epoch, key, ballot, fast: readNewCell(reader, ballot, code === PREPARE_NEW_BOUND) };

@@ -132,6 +132,11 @@ export interface Prepare {
   readonly ballot: Ballot;
   /** The fast cell, which a member accepts immediately if it has no acceptance for the key (3.3). */
   readonly fast: Cell | null;
+  /**
+   * Asks a member that promises the ballot to refuse the Prepares of other proposers for `forMs` (3.17). `waitedMs` is
+   * how long the change has waited. Only the shells set and read this field.
+   */
+  readonly reservation?: { readonly waitedMs: number; readonly forMs: number };
 }
 
 /** Phase 2 of Paxos. */

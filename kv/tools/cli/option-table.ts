@@ -193,7 +193,7 @@ export const OPTIONS: readonly OptionRow[] = [
   {
     name: 'lease',
     value: 'MS',
-    help: `lease duration; the lock expires this long after a failure (default: ${LEASE_MS_DEFAULT})`,
+    help: `time until the lock expires after a failure (default: ${LEASE_MS_DEFAULT}, on Postgres 15000)`,
     commands: ['lock'],
     check: integerBetween(LEASE_MS_MIN, 3_600_000),
   },
@@ -240,7 +240,7 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'actions',
-    help: 'let the dashboard stop processes, release locks, move singletons and run schedules',
+    help: 'let dashboard users overwrite or destroy actors, and control all running work',
     commands: ['observe'],
   },
   {
