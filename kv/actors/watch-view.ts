@@ -1,5 +1,6 @@
 /** Turns the stored states of an actor into the states that its methods would see. */
 import { abortWith, interruptible, type Scheduler } from '../../runtime/internal.ts';
+import { onStreamsClosed } from '../calls/streams.ts';
 import { OpenedState } from './opened-state.ts';
 import type { Definition } from './options.ts';
 import { ClassProfile } from './profile.ts';
@@ -24,12 +25,14 @@ export function watchActor(find: () => WatchedActor): AsyncGenerator<unknown, vo
 async function* watchUntil(ending: AbortController, find: () => WatchedActor): AsyncGenerator<unknown, void> {
   const actor = find();
   const unlisten = abortWith(actor.signal, ending);
+  const unregister = onStreamsClosed(actor.at, () => ending.abort());
   try {
     yield* views(actor, ending.signal);
   } catch (error) {
     if (!ending.signal.aborted) throw error;
   } finally {
     unlisten();
+    unregister();
   }
 }
 

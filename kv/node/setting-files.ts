@@ -1,4 +1,5 @@
 /** Reads the files that contain settings, such as mounted secrets. */
+import { isUtf8 } from 'node:buffer';
 import { readFileSync, statSync } from 'node:fs';
 import { unwrap } from '../../runtime/environment.ts';
 
@@ -8,7 +9,9 @@ import { unwrap } from '../../runtime/environment.ts';
  * @throws an error whose message may contain the path
  */
 export function readSettingFile(file: string): string {
-  const content = readFileSync(file, 'utf8').trim();
+  const bytes = readFileSync(file);
+  if (!isUtf8(bytes)) throw new Error(`${file} is not UTF-8 text. Save it as UTF-8.`);
+  const content = bytes.toString().trim();
   // An empty file must not count as unset. The node would start without TLS, or with another cookie. A power loss can
   // leave a file of zeros.
   if (!/[^\0]/.test(unwrap(content))) throw new Error(`${file} is empty`);

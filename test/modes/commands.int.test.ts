@@ -100,6 +100,11 @@ for (const mode of ['local', 'Postgres'] as const)
     await edit(store, 'account1', { reminders: 7 });
     const wrongKind = ['actors', 'replace', 'account', 'account1', '100', '--etag', 'any'];
     assert.match(await store.run(wrongKind, usage.code), /must be an object/);
+    assert.match(await store.run(wrongKind.with(4, '{"city":"K\uFFFDln"}'), usage.code), /not UTF-8/);
+    const piped = store.startCommand(wrongKind.with(4, '-'));
+    piped.child.stdin?.end(Buffer.from('{"city":"Köln"}', 'latin1'));
+    assert.equal(await piped.ended(), usage.code);
+    assert.match(piped.output(), /not UTF-8/);
     await store.run(['actors', 'destroy', 'account', 'account2', '--force']);
     await store.run(['lock', 'deploy', '--', 'true']);
 
@@ -125,6 +130,18 @@ test('an actor is repaired after its only host has crashed', { skip: SKIPS.Postg
   const local = { QUORATE_LOCAL: 'true', QUORATE_DATA_DIR: 'unused' };
   assert.equal(await store.run(['actors', 'export', 'account', '--postgres', url], 0, local), '');
   assert.doesNotMatch(await store.run(['doctor', 'extra', 'postgres://app:s3cret@db/app'], usage.code), /s3cret/);
+});
+
+test('quorate lock has the longer lease of Postgres mode', { skip: SKIPS.Postgres }, async (t) => {
+  const store = await Store.open(t, 'Postgres');
+  await stop(await store.start(0));
+  const holder = store.startCommand(['lock', 'job', '--', 'sh', '-c', 'echo has it; sleep 1000']);
+  await until(() => holder.output().includes('has it'));
+  const release = store.startCommand(['locks', '--release', 'job', '--force']);
+  await until(() => release.output().includes('Holding job'));
+  assert.match(release.output(), /Holding job for 15 s/);
+  await stop(release, 'SIGKILL');
+  await holder.ended();
 });
 
 test('commands about voters explain themselves, and an empty variable selects no other store', async (t) => {

@@ -52,7 +52,8 @@ export function ballotAt(version: number): Ballot {
 export function encodeCell(draft: Draft, stored: StoredCell | null, lease: string | null, systemMs: number): string {
   const before = stored?.cell ?? null;
   // A watch needs the previous change to tell whether it has missed one. Nothing needs more of the history.
-  const history = before === null ? [PENDING] : [PENDING, newestChange(before)];
+  const history =
+    draft.isCombined === true ? [PENDING, PENDING] : before === null ? [PENDING] : [PENDING, newestChange(before)];
   const cell = { ...makeCell(draft, before, PENDING, systemMs), history, historyCut: ZERO };
   return encode({ cell, lease, writtenMs: systemMs, isParent: cell.live && stored?.isParent === true });
 }

@@ -1,5 +1,7 @@
 /** Sends the proposer's requests to one acceptor. The requests of one turn of the event loop share one command. */
 import type { Env } from '../../../runtime/index.ts';
+import { sameBallot } from '../../paxos/ballot.ts';
+import { newestChange } from '../../paxos/change.ts';
 import type { ReplyHeader, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { RedisAcceptor } from './acceptor.ts';
 import { decodeBallot, decodeEntry, encodeBallot, encodeContent } from './encoding.ts';
@@ -75,9 +77,12 @@ export function encodeRequest(request: RegisterRequest): string {
   const { kind, key, ballot } = request;
   const second = kind === 'accept' ? (request.next ?? ballot) : kind === 'purge' ? request.lowWater : null;
   const position = kind === 'read' || kind === 'prepare' ? '' : recentPositionOf(key);
-  const content = kind === 'accept' ? encodeContent(request.cell) : '';
+  const reservation = kind === 'prepare' ? request.reservation : undefined;
+  const reserves = reservation === undefined ? '' : `${reservation.waitedMs} ${reservation.forMs}`;
+  const content = kind === 'accept' ? encodeContent(request.cell) : reserves;
+  const name = kind === 'accept' && sameBallot(newestChange(request.cell), ballot) ? 'change' : kind;
   const sizes = `${Buffer.byteLength(key)} ${Buffer.byteLength(position)} ${Buffer.byteLength(content)}`;
-  return `${kind} ${encodeBallot(ballot)} ${second ? encodeBallot(second) : ''} ${sizes} ${key}${position}${content}`;
+  return `${name} ${encodeBallot(ballot)} ${second ? encodeBallot(second) : ''} ${sizes} ${key}${position}${content}`;
 }
 
 export function decodeReply(

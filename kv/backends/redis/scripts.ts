@@ -18,6 +18,7 @@
  *   config                   `OLD_VERSION_STOP`
  *   snapshot, keptUntil      the id of a snapshot (archive.ts), and when it is dropped unless it is read
  *   heldUntil                the server accepts no values until then, or until the snapshot's `release`
+ *   reserved                 the reservation (3.17): its ballot, since when its change waits, its end, and the field
  *
  * A sorted set is the index of the hash (key-index.ts). Its last member is a marker that says how much of it has been
  * built, so an index that was deleted or never built is recognized. While there is a snapshot, no key leaves the index,
@@ -25,6 +26,7 @@
  */
 import { createHash } from 'node:crypto';
 import { HOLD_MS } from '../../membership/snapshot-quorum.ts';
+import { RESERVATION_MS_MAX } from '../../bucket/wire.ts';
 import { NEXT_CONFIG_KEY } from './config.ts';
 import { INDEX_BUILT } from './status.ts';
 
@@ -93,7 +95,7 @@ local function markIndex(state) redis.call('ZADD', INDEX, '0', '${MARKER}' .. st
  * passes the run id in place of the epoch, because it works on servers that are not trusted yet.
  */
 const AS_MEMBER = `${PRELUDE}
-local state = redis.call('HMGET', HASH, 'run', 'synced', 'toVote', 'toBeComplete', 'clock', 'floor', 'snapshot')
+local state = redis.call('HMGET', HASH, 'run', 'synced', 'toVote', 'toBeComplete', 'clock', 'floor', 'snapshot', 'reserved')
 local isTrusted, isRollback = state[1] == run, ARGV[2] == run
 if id ~= ARGV[1] or not (isRollback or (isTrusted and epoch == ARGV[2])) then return false end
 local clock, floor, hasWritten = state[5], state[6], false
@@ -161,13 +163,33 @@ const VOTE = `${AS_MEMBER}
 if not isVoter or distrustIfBehind(ARGV[3]) then return false end
 local handle = {}
 
-function handle.prepare(field, text, ballot)
+-- A server has one reservation, which goes to the change that has waited longest (bucket/acceptor/reservations.ts).
+local reserved, nowMs = state[8], math.floor(microseconds() / 1000)
+if reserved then
+  local leftMs = string.sub(reserved, 57, 72) - nowMs
+  if leftMs <= 0 or leftMs > ${RESERVATION_MS_MAX} then
+    redis.call('HDEL', HASH, 'reserved')
+    reserved = false
+  end
+end
+local function isReserved(field) return reserved and string.sub(reserved, 73) == field end
+local function ownsReservation(ballot) return string.sub(reserved, 25, 40) == string.sub(ballot, 25) end
+
+function handle.prepare(field, text, ballot, _, _, reservation)
+  local waitedMs, forMs = string.match(reservation, '(%d+) (%d+)')
+  local isOlder = waitedMs and (not reserved or nowMs - waitedMs < tonumber(string.sub(reserved, 41, 56)))
+  local isOwner = isReserved(field) and ownsReservation(ballot)
+  if isReserved(field) and not isOwner and not isOlder then return { 'nack', string.sub(reserved, 1, 40), floor } end
   observe(ballot)
   local entry, round = parse(text) or newEntry(), roundOf(ballot)
   if ballot < entry.promised or round < roundOf(entry.lowWaterBefore) or round <= roundOf(entry.acceptedAt) then
     return { 'nack', text and entry.promised or floor, floor }
   end
   entry.promised = ballot
+  if isOlder or (isOwner and waitedMs) then
+    reserved = ballot .. string.format('%016.0f%016.0f', nowMs - waitedMs, nowMs + forMs) .. field
+    redis.call('HSET', HASH, 'reserved', reserved)
+  end
   return { 'promise', store(field, entry), floor }
 end
 
@@ -187,6 +209,15 @@ function handle.accept(field, text, ballot, position, promised, content)
   entry.promised, entry.acceptedEpoch = max(entry.promised, promised), epoch
   store(field, entry)
   return { 'accepted' }
+end
+
+-- An Accept that has a new change of its proposer.
+function handle.change(field, text, ballot, ...)
+  if isReserved(field) and ownsReservation(ballot) then
+    redis.call('HDEL', HASH, 'reserved')
+    reserved = false
+  end
+  return handle.accept(field, text, ballot, ...)
 end
 
 function handle.read(field, text)

@@ -171,8 +171,18 @@ test('a cookie is the same from a variable, a file and code, and a changed one i
     assert.deepEqual(readSettings({}, { QUORATE_COOKIE: saved }), expected);
     assert.deepEqual(readSettings({}, { QUORATE_COOKIE_FILE: `"${file}"\r` }), expected);
   }
-  writeFileSync(file, Uint8Array.of(0xff, 0x80));
-  assert.deepEqual(readSettings({}, { QUORATE_COOKIE_FILE: file }).warnings, [{ code: 'cookie_not_utf8' }]);
+  assert.deepEqual(readSettings({}, { QUORATE_COOKIE: 'a\uFFFD' }).warnings, [{ code: 'cookie_not_utf8' }]);
+});
+
+test('a file of a setting is refused unless it is UTF-8', () => {
+  const file = join(temporaryDirectory(), 'setting');
+  for (const bytes of [Buffer.from('Köln', 'latin1'), Buffer.from('\uFEFFKöln', 'utf16le')]) {
+    writeFileSync(file, bytes, { mode: 0o600 });
+    for (const variable of ['QUORATE_COOKIE_FILE', 'QUORATE_DATA_DIR_FILE'])
+      assert.throws(() => readSettings({}, { [variable]: file }), { code: 'badarg', message: /UTF-8/ });
+  }
+  writeFileSync(file, '\uFEFFKöln\r\n');
+  assert.deepEqual(readSettings({}, { QUORATE_COOKIE_FILE: file }).options, { cookie: 'Köln' });
 });
 
 test('a variable with the suffix _FILE names the file that contains the value', () => {

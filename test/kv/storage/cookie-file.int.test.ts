@@ -37,6 +37,8 @@ test('a cookie that others can read or write, or that is empty, is refused', asy
   const directory = temporaryDirectory();
   writeFileSync(join(directory, 'cookie'), Buffer.alloc(32), { mode: 0o600 });
   await assertRefused(directory, 'cookie_empty');
+  writeFileSync(join(directory, 'cookie'), 'Köln', 'latin1');
+  await assertRefused(directory, 'cookie_file_not_utf8');
   for (const mode of [0o640, 0o602, 0o666]) {
     chmodSync(join(directory, 'cookie'), mode);
     await assertRefused(directory, 'cookie_not_private');

@@ -1,6 +1,7 @@
 /** The Lua acceptor follows paxos/acceptor.ts exactly: random requests get the same replies from both. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { firstConfig, newMember, nextConfig } from '../../../../kv/backends/redis/config.ts';
 import { encodeEpoch } from '../../../../kv/backends/redis/encoding.ts';
 import { decodeReply, encodeRequest } from '../../../../kv/backends/redis/outbox.ts';
@@ -13,6 +14,7 @@ import { adopt } from '../../../../kv/paxos/transfer.ts';
 import { Random } from '../../../../kv/tools/testing/random.ts';
 import { RedisServerProgram, skipWithoutRedis, skipWithoutValkey, VALKEY } from '../../../kit/redis-servers.ts';
 import { keyOf } from '../contract/store.ts';
+import { assertReservations } from '../../kit/reservations.ts';
 
 const EPOCHS = 8;
 const KEYS = ['a', 'b\0é', 'ÿ'].map((name) => keyOf(name));
@@ -66,6 +68,21 @@ test('the Lua acceptor on Redis replies as the TypeScript acceptor does', { skip
 test('the Lua acceptor on Valkey replies as the TypeScript acceptor does', { skip: skipWithoutValkey() }, (t) =>
   compareWithAcceptor(t, VALKEY),
 );
+
+test('the Lua acceptor keeps a reservation', { skip: skipWithoutRedis() }, async (t) => {
+  const client = await (await RedisServerProgram.start(t, ['--appendonly', 'no'])).connect();
+  const run = <T>(script: ScriptName, ...args: string[]): Promise<T> =>
+    client.sendCommand(['EVAL', SCRIPTS[script].text, '3', 'hash', 'index', 'before', ...args]);
+  const [, claim = ''] = await run<string[]>('status', 'claim', '', '');
+  const member = newMember('address', claim, 1);
+  const config = firstConfig([member]);
+  const asMember = [member.id, encodeEpoch(config.epoch)];
+  await run('adopt', ...asMember, JSON.stringify(config), encodeEpoch(1), encodeEpoch(1));
+  await run('complete', ...asMember);
+  const ask = async (request: RegisterRequest): Promise<string | undefined> =>
+    (await run<[string, string[][]]>('vote', ...asMember, '', '{}', encodeRequest(request)))[1][0]?.[0];
+  await assertReservations({ epoch: config.epoch, round: 0, ask, sleep: delay });
+});
 
 async function compareWithAcceptor(t: TestContext, name?: string): Promise<void> {
   const client = await (await RedisServerProgram.start(t, ['--appendonly', 'no'], name)).connect();

@@ -25,6 +25,7 @@ import { Exit, tuple, type Pid } from '../../../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../../../supervisors/index.ts';
 import { LogRecorder } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
+import { assertWatchMissesNothing, WATCHED } from '../../kit/combined-watch.ts';
 
 export interface Instance {
   readonly quorate: Quorate;
@@ -81,6 +82,10 @@ function collect({ quorate }: Instance, what: unknown): string[] {
 type Check = (a: Instance, b: Instance) => Promise<void>;
 
 const CHECKS: Readonly<Record<string, Check>> = {
+  async 'a watch reports a gap in place of the values of combined updates'(a) {
+    for (const [name, changes] of WATCHED) await a(() => assertWatchMissesNothing(name, changes));
+  },
+
   async 'kv is atomic across instances'(a, b) {
     const add = (): Promise<number> => kv.update<number>('count', (n) => (n ?? 0) + 1);
     const counts = await Promise.all([a, b].flatMap((on) => Array.from({ length: 15 }, () => on(add))));
