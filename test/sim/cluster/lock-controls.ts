@@ -51,7 +51,7 @@ export const LOCK_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('sleep-unnoticed', 'a deadline also counts the time that the machine has slept', 'locks/takeovers', [
     'coordination/leases/lease',
-    'this.#atSystemMs - this.#env.systemTime()',
+    'this.#atSystemMs - leaseClock(this.#env)',
     'Infinity',
   ]),
   control('own-duration', 'a watcher waits for the duration that the lease states', 'locks/takeovers', [

@@ -22,7 +22,7 @@ function graceAt({ afterMs, systemMs = afterMs, remainingMs }: Moment): number |
   const env: Env = {
     ...realEnv,
     now: () => (isLater ? afterMs : 0),
-    systemTime: () => (isLater ? systemMs : 0),
+    machineTime: () => (isLater ? systemMs : 0),
     setTimer: (_ms, fn) => ((poll = fn), { cancel: () => undefined }),
   };
   const lost = new AbortController();
