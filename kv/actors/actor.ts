@@ -199,18 +199,20 @@ export type ActorSender<A> = {
 
 /** What `actors` returns. @inline */
 interface Receivers {
+  /** See `Actors.send`. */
   send(key: string): object;
 }
 
 /** The public methods of an actor, as messages that commit with the running call. @inline */
-type MessagesTo<To> = To extends { send(key: string): infer Sender }
-  ? {
-      readonly [Name in keyof Sender]: Sender[Name] extends (...args: infer Args) => unknown
-        ? (...args: Args) => void
-        : never;
-    }
-  : // oxlint-disable-next-line typescript/no-explicit-any -- A method `send` of a subclass may return anything.
-    any;
+type MessagesTo<To> =
+  To extends Record<'send', (key: string) => infer Sender>
+    ? {
+        readonly [Name in keyof Sender]: Sender[Name] extends (...args: infer Args) => unknown
+          ? (...args: Args) => void
+          : never;
+      }
+    : // oxlint-disable-next-line typescript/no-explicit-any -- A method `send` of a subclass may return anything.
+      any;
 
 /**
  * Names that are not callable methods. `then` is among them, because an async function could not return such a stub.

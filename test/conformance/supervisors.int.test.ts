@@ -5,7 +5,7 @@ import { appliesTo } from './supervisors/runner.ts';
 
 const kit = loadSupervisorsKit();
 /** Across threads the scenarios wait in real time, so the remaining groups are left to the soak test. */
-const GROUPS_ON_THREADS = ['one_for_all', 'nested', 'specs', 'gs_name'];
+const GROUPS_ON_THREADS = ['one_for_all', 'gs_name'];
 
 test('supervisors and servers match OTP 25 across worker threads', () => {
   const files = kit.files.filter((file) => appliesTo('threads', file) && GROUPS_ON_THREADS.includes(groupOf(file)));

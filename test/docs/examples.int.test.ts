@@ -13,6 +13,7 @@ import { temporaryDirectory } from '../kit/directories.ts';
 import { exampleProgram } from '../kit/package.ts';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { Machine, type RunningCommand } from '../kv/tools/cli/machine.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 
@@ -27,7 +28,7 @@ test('job-once: five reports run at five different seconds', async (context) => 
   assert.equal(new Set(reports.map(([, , at]) => at)).size, 5, stdout);
 });
 
-test('digits: each digit is printed five times in a row, in three turns', async (context) => {
+test('digits: each digit is printed five times in a row, in three turns', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await start(machine, 'digits').ended;
   assert.equal(status, 0, stderr);
@@ -35,25 +36,29 @@ test('digits: each digit is printed five times in a row, in three turns', async 
   for (let digit = 0; digit < 10; digit++) assert.equal(stdout.split(String(digit).repeat(5)).length, 3 + 1, stdout);
 });
 
-test('one-at-a-time: numbers are unique across nodes, and an aborted request blocks no other request', async (context) => {
-  const machine = await Machine.create(context);
-  const example = start(machine, 'one-at-a-time');
-  await example.until(/(?:tickets at \S+\n){3}/);
-  const urls = Array.from(example.output.matchAll(/http:\S+/g), ([url]) => url);
-  const impatient = new AbortController();
-  const ask = async (url: string, signal?: AbortSignal): Promise<number> =>
-    Number(await (await fetch(url, signal === undefined ? {} : { signal })).text());
-  const numbers = Promise.all([...urls, ...urls, ...urls, ...urls].map((url) => ask(url)));
-  const left = assert.rejects(Promise.all(urls.map((url) => ask(url, impatient.signal))), { name: 'AbortError' });
-  impatient.abort();
-  await left;
-  const given = new Set(await numbers);
-  assert.equal(given.size, 12);
-  const last = await ask(urls[0] as string);
-  assert.ok(last > Math.max(...given));
-  example.child.kill('SIGTERM');
-  await example.ended;
-});
+test(
+  'one-at-a-time: numbers are unique across nodes, and an aborted request blocks no other request',
+  { skip: unlessSoak },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const example = start(machine, 'one-at-a-time');
+    await example.until(/(?:tickets at \S+\n){3}/);
+    const urls = Array.from(example.output.matchAll(/http:\S+/g), ([url]) => url);
+    const impatient = new AbortController();
+    const ask = async (url: string, signal?: AbortSignal): Promise<number> =>
+      Number(await (await fetch(url, signal === undefined ? {} : { signal })).text());
+    const numbers = Promise.all([...urls, ...urls, ...urls, ...urls].map((url) => ask(url)));
+    const left = assert.rejects(Promise.all(urls.map((url) => ask(url, impatient.signal))), { name: 'AbortError' });
+    impatient.abort();
+    await left;
+    const given = new Set(await numbers);
+    assert.equal(given.size, 12);
+    const last = await ask(urls[0] as string);
+    assert.ok(last > Math.max(...given));
+    example.child.kill('SIGTERM');
+    await example.ended;
+  },
+);
 
 /** Runs the example to its end and returns the lines of its output. */
 async function linesOf(context: TestContext, name: string): Promise<string[]> {
@@ -79,7 +84,7 @@ test('lock: each sale happens once, with a higher token than the previous sale',
   assert.equal(byToken.map(({ seat }) => seat).join(''), '54321');
 });
 
-test('leader: each node leads once, and observers see only real leaders', async (context) => {
+test('leader: each node leads once, and observers see only real leaders', { skip: unlessSoak }, async (context) => {
   const lines = await linesOf(context, 'leader');
   const leading = lines.filter((line) => line.endsWith(' leads'));
   assert.deepEqual(
@@ -92,39 +97,43 @@ test('leader: each node leads once, and observers see only real leaders', async 
     assert.match(line, /sends its orders to example([123])@127\.0\.0\.1, http:\/\/10\.0\.0\.\1$/);
 });
 
-test('cart: the items of three nodes are bought once', async (context) => {
+test('cart: the items of three nodes are bought once', { skip: unlessSoak }, async (context) => {
   assert.deepEqual(await linesOf(context, 'cart'), [
     'anna buys bread, milk, tea',
     'a second checkout fails: the cart is empty',
   ]);
 });
 
-test('seat-booking: three customers get two different seats', async (context) => {
+test('seat-booking: three customers get two different seats', { skip: unlessSoak }, async (context) => {
   const seats = partsOf(await linesOf(context, 'seat-booking'), /^(?:anna|bert|carl): (.*)$/);
   assert.deepEqual(seats.sort(), ['A1', 'A2', 'sold out']);
 });
 
-test('chat-room: the pages of all nodes show the same messages', { skip: skipWithoutChromium() }, async (context) => {
-  const example = start(await Machine.create(context), 'chat-room');
-  const browser = await startBrowser(context);
-  const chat = async (url: string, i: number): Promise<string[]> => {
-    const page = await browser.newPage();
-    await page.goto(url);
-    await page.getByLabel('Name').fill(`guest ${i}`);
-    await page.getByLabel('Message').fill('<b>hello</b>');
-    await page.getByLabel('Message').press('Enter');
-    await page.getByRole('listitem').nth(2).waitFor();
-    return page.getByRole('listitem').allTextContents();
-  };
-  const [first = [], ...others] = await Promise.all((await addressesOf(example)).map(chat));
-  assert.deepEqual(
-    first.toSorted(),
-    [0, 1, 2].map((i) => `guest ${i}: <b>hello</b>`),
-  );
-  assert.deepEqual(others, [first, first]);
-  example.child.kill('SIGTERM');
-  await example.ended;
-});
+test(
+  'chat-room: the pages of all nodes show the same messages',
+  { skip: unlessSoak || skipWithoutChromium() },
+  async (context) => {
+    const example = start(await Machine.create(context), 'chat-room');
+    const browser = await startBrowser(context);
+    const chat = async (url: string, i: number): Promise<string[]> => {
+      const page = await browser.newPage();
+      await page.goto(url);
+      await page.getByLabel('Name').fill(`guest ${i}`);
+      await page.getByLabel('Message').fill('<b>hello</b>');
+      await page.getByLabel('Message').press('Enter');
+      await page.getByRole('listitem').nth(2).waitFor();
+      return page.getByRole('listitem').allTextContents();
+    };
+    const [first = [], ...others] = await Promise.all((await addressesOf(example)).map(chat));
+    assert.deepEqual(
+      first.toSorted(),
+      [0, 1, 2].map((i) => `guest ${i}: <b>hello</b>`),
+    );
+    assert.deepEqual(others, [first, first]);
+    example.child.kill('SIGTERM');
+    await example.ended;
+  },
+);
 
 test(
   'ticket-shop: a seat is sold once, and the other payment is refunded',
@@ -170,7 +179,7 @@ test(
   },
 );
 
-test('rate-limiter: of three hundred requests at three nodes a hundred pass', async (context) => {
+test('rate-limiter: of three hundred requests at three nodes a hundred pass', { skip: unlessSoak }, async (context) => {
   const passed = partsOf(await linesOf(context, 'rate-limiter'), /^example[123]@127\.0\.0\.1 let (\d+) of 100 pass$/);
   assert.equal(passed.length, 3);
   assert.equal(
@@ -179,14 +188,18 @@ test('rate-limiter: of three hundred requests at three nodes a hundred pass', as
   );
 });
 
-test('sessions: a session lasts while it is used, and then expires on every node', async (context) => {
-  const [first, ...others] = await linesOf(context, 'sessions');
-  assert.equal(first, 'example2@127.0.0.1: anna has been here for 4.5 seconds');
-  assert.deepEqual(
-    others.sort(),
-    [1, 2, 3].map((number) => `example${number}@127.0.0.1: her session has ended, null`),
-  );
-});
+test(
+  'sessions: a session lasts while it is used, and then expires on every node',
+  { skip: unlessSoak },
+  async (context) => {
+    const [first, ...others] = await linesOf(context, 'sessions');
+    assert.equal(first, 'example2@127.0.0.1: anna has been here for 4.5 seconds');
+    assert.deepEqual(
+      others.sort(),
+      [1, 2, 3].map((number) => `example${number}@127.0.0.1: her session has ended, null`),
+    );
+  },
+);
 
 /** Resolves to the URLs of the three nodes once all are listening. */
 async function addressesOf(example: RunningCommand): Promise<string[]> {
@@ -204,21 +217,25 @@ async function beginVisit(url: string): Promise<{ readonly answer: Promise<strin
   return { answer };
 }
 
-test('drain: open requests are answered, and the count continues on another node', async (context) => {
-  const machine = await Machine.create(context);
-  const example = start(machine, 'drain');
-  const [first, second] = (await addressesOf(example)) as [string, string];
-  const visit = async (url: string): Promise<string> => (await fetch(url)).text();
-  assert.equal(await visit(first), 'visit 1\n');
-  const { answer } = await beginVisit(first);
-  const [, pid] = /kill (\d+)/.exec(example.output) as RegExpExecArray;
-  process.kill(Number(pid), 'SIGTERM');
-  assert.equal(await answer, 'visit 2\n');
-  assert.equal(await visit(second), 'visit 3\n');
-  await assert.rejects(visit(first));
-  example.child.kill('SIGTERM');
-  await example.ended;
-});
+test(
+  'drain: open requests are answered, and the count continues on another node',
+  { skip: unlessSoak },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const example = start(machine, 'drain');
+    const [first, second] = (await addressesOf(example)) as [string, string];
+    const visit = async (url: string): Promise<string> => (await fetch(url)).text();
+    assert.equal(await visit(first), 'visit 1\n');
+    const { answer } = await beginVisit(first);
+    const [, pid] = /kill (\d+)/.exec(example.output) as RegExpExecArray;
+    process.kill(Number(pid), 'SIGTERM');
+    assert.equal(await answer, 'visit 2\n');
+    assert.equal(await visit(second), 'visit 3\n');
+    await assert.rejects(visit(first));
+    example.child.kill('SIGTERM');
+    await example.ended;
+  },
+);
 
 /** Starts an example that uses local mode several times. */
 function startInstances(context: TestContext, name: string, count: number): Program[] {
@@ -247,30 +264,34 @@ test('fastify: three instances sell ten apples in total, and refuse further orde
 });
 
 for (const name of ['node-cron', 'nestjs'])
-  test(`${name}: two instances run each tick once, and one continues when the other stops`, async (context) => {
-    const [first, second] = startInstances(context, name, 2) as [Program, Program];
-    const reports = (): string[] => (first.output() + second.output()).match(/^report at .*/gm) ?? [];
-    const moreReports = (count: number, before = reports().length): Promise<void> =>
-      until(() => reports().length >= before + count);
-    await Promise.all([first, second].map((instance) => instance.printed(/is running/)));
-    await moreReports(1);
-    const [startedMs, before] = [Date.now(), reports().length];
-    await moreReports(7);
-    // Nest does not show the tick of a run, so the runs are counted. Two may belong to ticks before the start.
-    const ticks = Math.floor(Date.now() / 1000) - Math.floor(startedMs / 1000);
-    assert.ok(reports().length - before <= ticks + 2, reports().join('\n'));
-    first.kill('SIGTERM');
-    assert.equal(await first.ended(), 'SIGTERM', first.output());
-    assert.doesNotMatch(first.output(), /shutdown_skipped|handoff_interrupted/);
-    await moreReports(1);
-  });
+  test(
+    `${name}: two instances run each tick once, and one continues when the other stops`,
+    { skip: unlessSoak },
+    async (context) => {
+      const [first, second] = startInstances(context, name, 2) as [Program, Program];
+      const reports = (): string[] => (first.output() + second.output()).match(/^report at .*/gm) ?? [];
+      const moreReports = (count: number, before = reports().length): Promise<void> =>
+        until(() => reports().length >= before + count);
+      await Promise.all([first, second].map((instance) => instance.printed(/is running/)));
+      await moreReports(1);
+      const [startedMs, before] = [Date.now(), reports().length];
+      await moreReports(7);
+      // Nest does not show the tick of a run, so the runs are counted. Two may belong to ticks before the start.
+      const ticks = Math.floor(Date.now() / 1000) - Math.floor(startedMs / 1000);
+      assert.ok(reports().length - before <= ticks + 2, reports().join('\n'));
+      first.kill('SIGTERM');
+      assert.equal(await first.ended(), 'SIGTERM', first.output());
+      assert.doesNotMatch(first.output(), /shutdown_skipped|handoff_interrupted/);
+      await moreReports(1);
+    },
+  );
 
-test('elixir: Node.js and Elixir each call a server of the other', async (context) => {
+test('elixir: Node.js and Elixir each call a server of the other', { skip: unlessSoak }, async (context) => {
   if (!hasElixir(context)) return;
   assert.deepEqual(await linesOf(context, 'elixir'), ['Node.js hears that an apple costs 30', 'Elixir pays 90']);
 });
 
-test('npm run example lists exactly the examples that exist', () => {
+test('npm run example lists exactly the examples that exist', { skip: unlessSoak }, () => {
   const directory = join(repositoryRoot, 'examples');
   const entryFiles = ['main.ts', 'node.test.ts'];
   const programs = readdirSync(directory).filter((name) =>

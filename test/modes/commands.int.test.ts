@@ -10,6 +10,7 @@ import { PostgresServer, urlAt } from '../kit/postgres.ts';
 import type { Program } from '../kit/programs.ts';
 import { RedisServerProgram } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { ask, SKIPS, stop, Store } from './kit.ts';
 
 const { refused, failed, usage, unreachable } = EXIT_CODES;
@@ -35,92 +36,102 @@ async function edit(store: Store, key: string, fields: object): Promise<string[]
 }
 
 for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
-  test(`the commands read and repair a running application in ${mode} mode`, { skip: SKIPS[mode] }, async (t) => {
-    const store = await Store.open(t, mode, mode !== 'Postgres');
-    const instances = await Promise.all((mode === 'Paxos' ? [0, 1, 2] : [0]).map((place) => store.start(place)));
-    assert.match(await store.run(['status']), /^healthy$/m);
-    assert.doesNotMatch(
-      await store.run(['doctor'], mode === 'Postgres' ? failed.code : 0),
-      /^error {3}(?!persistence)/m,
-    );
-    await store.run(['keys', 'set', 'user:1', '{"seen":{"$date":"2027-01-05T00:00:00.000Z"}}', '--ttl', '600000']);
-    assert.deepEqual(await store.json('keys', 'list', 'user:'), [
-      { key: 'user:1', value: { seen: { $date: '2027-01-05T00:00:00.000Z' } } },
-    ]);
+  test(
+    `the commands read and repair a running application in ${mode} mode`,
+    { skip: (mode !== 'Redis' && unlessSoak) || SKIPS[mode] },
+    async (t) => {
+      const store = await Store.open(t, mode, mode !== 'Postgres');
+      const instances = await Promise.all((mode === 'Paxos' ? [0, 1, 2] : [0]).map((place) => store.start(place)));
+      assert.match(await store.run(['status']), /^healthy$/m);
+      assert.doesNotMatch(
+        await store.run(['doctor'], mode === 'Postgres' ? failed.code : 0),
+        /^error {3}(?!persistence)/m,
+      );
+      await store.run(['keys', 'set', 'user:1', '{"seen":{"$date":"2027-01-05T00:00:00.000Z"}}', '--ttl', '600000']);
+      assert.deepEqual(await store.json('keys', 'list', 'user:'), [
+        { key: 'user:1', value: { seen: { $date: '2027-01-05T00:00:00.000Z' } } },
+      ]);
 
-    assert.equal(await store.run(['actors', 'call', 'account', 'anna', 'deposit', '5']), '1005\n');
-    await store.run(await edit(store, 'anna', { isBroken: true }), refused.code);
-    assert.match(
-      await store.run(['actors', 'call', 'account', 'anna', 'audit'], refused.code),
-      /The account is broken/,
-    );
-    await store.run(['actors', 'destroy', 'account', 'anna', '--force']);
-    assert.deepEqual(await store.json('actors', 'call', 'account', 'anna', 'audit'), [{ balance: 1000, booked: 1000 }]);
-    assert.equal(
-      instances
-        .map((one) => one.output())
-        .join('')
-        .match(/actor_repaired/g)?.length,
-      2,
-    );
-    await ask(instances[0] as Program, 'park');
-    await until(async () => /^warning: .*Parked messages block 1 /m.test(await store.run(['status'])));
-    if (mode === 'Redis') assert.match(await store.run(['doctor']), /^warning store: .*Parked messages block 1 /m);
-  });
+      assert.equal(await store.run(['actors', 'call', 'account', 'anna', 'deposit', '5']), '1005\n');
+      await store.run(await edit(store, 'anna', { isBroken: true }), refused.code);
+      assert.match(
+        await store.run(['actors', 'call', 'account', 'anna', 'audit'], refused.code),
+        /The account is broken/,
+      );
+      await store.run(['actors', 'destroy', 'account', 'anna', '--force']);
+      assert.deepEqual(await store.json('actors', 'call', 'account', 'anna', 'audit'), [
+        { balance: 1000, booked: 1000 },
+      ]);
+      assert.equal(
+        instances
+          .map((one) => one.output())
+          .join('')
+          .match(/actor_repaired/g)?.length,
+        2,
+      );
+      await ask(instances[0] as Program, 'park');
+      await until(async () => /^warning: .*Parked messages block 1 /m.test(await store.run(['status'])));
+      if (mode === 'Redis') assert.match(await store.run(['doctor']), /^warning store: .*Parked messages block 1 /m);
+    },
+  );
 
 for (const mode of ['local', 'Postgres'] as const)
-  test(`the commands read and repair a stopped application in ${mode} mode`, { skip: SKIPS[mode] }, async (t) => {
-    const store = await Store.open(t, mode);
-    await store.run(['keys'], unreachable.code);
-    const first = await store.start(0);
-    await ask(first, 'park');
-    await ask(first, 'trade');
-    await store.run(['actors', 'call', 'account', 'account0', 'remindIn', '3600000']);
-    await stop(first);
+  test(
+    `the commands read and repair a stopped application in ${mode} mode`,
+    { skip: (mode !== 'Postgres' && unlessSoak) || SKIPS[mode] },
+    async (t) => {
+      const store = await Store.open(t, mode);
+      await store.run(['keys'], unreachable.code);
+      const first = await store.start(0);
+      await ask(first, 'park');
+      await ask(first, 'trade');
+      await store.run(['actors', 'call', 'account', 'account0', 'remindIn', '3600000']);
+      await stop(first);
 
-    assert.deepEqual(await store.json('actors'), [{ type: 'account', hosts: [] }]);
-    assert.match(await store.run(['actors', 'call', 'account', 'a', 'audit'], refused.code), /No running instance/);
-    assert.deepEqual(
-      (await show(store, 'account0')).timers.map(({ name }) => name),
-      ['reminder'],
-    );
-    const [row] = await store.json('actors', 'rows', 'account', 'account0', '--limit', '1');
-    assert.deepEqual([row?.['collection'], row?.['key']], ['history', 1]);
-    const { inbox } = await show(store, 'parked');
-    assert.deepEqual(
-      inbox.map(({ status, args }) => [status, args]),
-      [
-        ['parked', ['ten']],
-        ['waiting', [7]],
-      ],
-    );
-    const [parked] = await store.json('parked');
-    assert.match(String(parked?.['error']), /not a number/);
-    await store.run(['parked', 'discard', 'account', 'parked', String(parked?.['id'])]);
-    await edit(store, 'account1', { reminders: 7 });
-    const wrongKind = ['actors', 'replace', 'account', 'account1', '100', '--etag', 'any'];
-    assert.match(await store.run(wrongKind, usage.code), /must be an object/);
-    assert.match(await store.run(wrongKind.with(4, '{"city":"K\uFFFDln"}'), usage.code), /not UTF-8/);
-    const piped = store.startCommand(wrongKind.with(4, '-'));
-    piped.child.stdin?.end(Buffer.from('{"city":"Köln"}', 'latin1'));
-    assert.equal(await piped.ended(), usage.code);
-    assert.match(piped.output(), /not UTF-8/);
-    await store.run(['actors', 'destroy', 'account', 'account2', '--force']);
-    await store.run(['lock', 'deploy', '--', 'true']);
+      assert.deepEqual(await store.json('actors'), [{ type: 'account', hosts: [] }]);
+      assert.match(await store.run(['actors', 'call', 'account', 'a', 'audit'], refused.code), /No running instance/);
+      assert.deepEqual(
+        (await show(store, 'account0')).timers.map(({ name }) => name),
+        ['reminder'],
+      );
+      const [row] = await store.json('actors', 'rows', 'account', 'account0', '--limit', '1');
+      assert.deepEqual([row?.['collection'], row?.['key']], ['history', 1]);
+      const { inbox } = await show(store, 'parked');
+      assert.deepEqual(
+        inbox.map(({ status, args }) => [status, args]),
+        [
+          ['parked', ['ten']],
+          ['waiting', [7]],
+        ],
+      );
+      const [parked] = await store.json('parked');
+      assert.match(String(parked?.['error']), /not a number/);
+      await store.run(['parked', 'discard', 'account', 'parked', String(parked?.['id'])]);
+      await edit(store, 'account1', { reminders: 7 });
+      const wrongKind = ['actors', 'replace', 'account', 'account1', '100', '--etag', 'any'];
+      assert.match(await store.run(wrongKind, usage.code), /must be an object/);
+      assert.match(await store.run(wrongKind.with(4, '{"city":"K\uFFFDln"}'), usage.code), /not UTF-8/);
+      const piped = store.startCommand(wrongKind.with(4, '-'));
+      piped.child.stdin?.end(Buffer.from('{"city":"Köln"}', 'latin1'));
+      assert.equal(await piped.ended(), usage.code);
+      assert.match(piped.output(), /not UTF-8/);
+      await store.run(['actors', 'destroy', 'account', 'account2', '--force']);
+      await store.run(['lock', 'deploy', '--', 'true']);
 
-    const second: Program = await store.start(0);
-    await until(
-      () => second.output().match(/actor_repaired/g)?.length === 3,
-      () => second.output(),
-    );
-    const stateOf = async (key: string): Promise<Record<string, unknown>> =>
-      (await show(store, key)).state?.value as never;
-    await until(async () => (await stateOf('parked'))?.['balance'] === 1007);
-    const { reminders, openedAt } = await stateOf('account1');
-    assert.deepEqual([reminders, openedAt], [7, { $date: new Date(0).toISOString() }]);
-  });
+      const second: Program = await store.start(0);
+      await until(
+        () => second.output().match(/actor_repaired/g)?.length === 3,
+        () => second.output(),
+      );
+      const stateOf = async (key: string): Promise<Record<string, unknown>> =>
+        (await show(store, key)).state?.value as never;
+      await until(async () => (await stateOf('parked'))?.['balance'] === 1007);
+      const { reminders, openedAt } = await stateOf('account1');
+      assert.deepEqual([reminders, openedAt], [7, { $date: new Date(0).toISOString() }]);
+    },
+  );
 
-test('an actor is repaired after its only host has crashed', { skip: SKIPS.Postgres }, async (t) => {
+test('an actor is repaired after its only host has crashed', { skip: unlessSoak || SKIPS.Postgres }, async (t) => {
   const store = await Store.open(t, 'Postgres', false);
   const instance = await store.start(0);
   await store.run(['actors', 'call', 'account', 'anna', 'deposit', '5']);

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Program } from '../kit/programs.ts';
-import { isSoak } from '../kit/soak.ts';
+import { isSoak, unlessSoak } from '../kit/soak.ts';
 import { ask, SKIPS, stop, Store } from './kit.ts';
 
 const PLACES = [0, 1, 2];
@@ -19,7 +19,9 @@ const DEPLOYMENTS = [
 
 for (const { mode, links } of DEPLOYMENTS) {
   const hasLinks = links[0] !== 'relay';
-  test(`every feature works in ${mode} mode${hasLinks ? '' : ' without links'}`, { skip: SKIPS[mode] }, async (t) => {
+  // Links do not depend on the backend, so each kind runs on one backend outside the soak tier.
+  const skip = (links.length > 0 && hasLinks === (mode === 'Postgres') && unlessSoak) || SKIPS[mode];
+  test(`every feature works in ${mode} mode${hasLinks ? '' : ' without links'}`, { skip }, async (t) => {
     const store = await Store.open(t, mode, hasLinks);
     const instances = await Promise.all(PLACES.map((place) => store.start(place)));
     let rounds = 0;
@@ -31,11 +33,9 @@ for (const { mode, links } of DEPLOYMENTS) {
     };
 
     await checkAt(0);
-    await checkAt(1);
-    assert.deepEqual(await ask(instances[1] as Program, 'links'), links);
-    for (const place of PLACES) await replace(place, 'SIGTERM');
-    await checkAt(2);
-    if (isSoak) await checkAt(0);
+    assert.deepEqual(await ask(instances[0] as Program, 'links'), links);
+    for (const place of isSoak ? PLACES : [0]) await replace(place, 'SIGTERM');
+    if (isSoak) for (const place of PLACES) await checkAt(place);
     await replace(2, 'SIGKILL');
     await checkAt(1);
     if (isSoak) await checkAt(2);

@@ -14,6 +14,8 @@ const SEEDS = isSoak ? 2 : 1;
 /** The slowest scenarios. Each has a faster one with the same workload, except `everything`, which combines others. */
 const SLOW = [
   'cluster/locks/takeovers',
+  'cluster/force-reset',
+  'cluster/transfers/faults',
   'cluster/transfers/takeovers',
   'cluster/transfers/backend',
   'cluster/everything',

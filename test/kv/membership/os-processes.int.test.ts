@@ -77,7 +77,9 @@ async function shrinkUnderLoad(t: TestContext, keys: number, limitsPauses: boole
   assert.deepEqual(await c.ask('missing', 'key', keys), NOTHING_MISSING);
 }
 
-test('shrinking from 5 to 4 to 3 members under load loses nothing', (t) => shrinkUnderLoad(t, 5000, false));
+test('shrinking from 5 to 4 to 3 members under load loses nothing', { skip: unlessSoak }, (t) =>
+  shrinkUnderLoad(t, 5000, false),
+);
 
 test(
   'with 50,000 keys, shrinking from 4 to 3 pauses a writer for at most 1 s, and from 5 to 4 loses nothing',
@@ -85,38 +87,46 @@ test(
   (t) => shrinkUnderLoad(t, 50_000, true),
 );
 
-test('a node that cannot join while a member is down reports no_quorum, and joins when that member returns', async (t) => {
-  const cluster = await createCluster(t);
-  const [a, b] = await startReady(cluster, 1, 2);
-  await a.ask('put', 'key', 1);
-  await b.kill();
-  const c = await cluster.start(3);
-  const expected = [{ code: 'no_quorum', nodes: namesOf(2), available: 1, needed: 2, joining: namesOf(3) }];
-  for (const node of [a, c]) await untilStatus(node, ({ conditions }) => isDeepStrictEqual(conditions, expected));
-  await cluster.start(2);
-  assert.deepEqual(await c.ask('wholeReady', READY_MS), { role: 'voter' });
-  assertResult(await c.ask('get', 'key'), { ok: true, value: 1 });
-});
+test(
+  'a node that cannot join while a member is down reports no_quorum, and joins when that member returns',
+  { skip: unlessSoak },
+  async (t) => {
+    const cluster = await createCluster(t);
+    const [a, b] = await startReady(cluster, 1, 2);
+    await a.ask('put', 'key', 1);
+    await b.kill();
+    const c = await cluster.start(3);
+    const expected = [{ code: 'no_quorum', nodes: namesOf(2), available: 1, needed: 2, joining: namesOf(3) }];
+    for (const node of [a, c]) await untilStatus(node, ({ conditions }) => isDeepStrictEqual(conditions, expected));
+    await cluster.start(2);
+    assert.deepEqual(await c.ask('wholeReady', READY_MS), { role: 'voter' });
+    assertResult(await c.ask('get', 'key'), { ok: true, value: 1 });
+  },
+);
 
 for (const storage of ['disk', 'memory']) {
-  test(`a rolling restart under load that waits for ready() loses nothing: ${storage}`, async (t) => {
-    const cluster = await createCluster(t, { storage });
-    const members = await startReady(cluster, 1, 2, 3);
-    const [client] = await startReady(cluster, 4);
-    await client.ask('load', 'key', 2000, 256);
-    const { count } = await writeDuring(client, 'during', async () => {
-      for (const [i, node] of members.entries()) {
-        // After the graceful shutdown of n3, the non-voting node has its vote.
-        node.signal(i === 2 ? 'SIGTERM' : 'SIGKILL');
-        await node.ended;
-        const [again] = await startReady(cluster, i + 1);
-        assertResult(await again.ask('put', `first of ${i}`, 1), { ok: true, value: 1 });
-        assert.equal(await again.ask('useName', `name ${i}`), true);
-      }
-    });
-    assert.deepEqual(await client.ask('missing', 'key', 2000), NOTHING_MISSING);
-    assert.deepEqual(await client.ask('missing', 'during', count), NOTHING_MISSING);
-  });
+  test(
+    `a rolling restart under load that waits for ready() loses nothing: ${storage}`,
+    { skip: unlessSoak },
+    async (t) => {
+      const cluster = await createCluster(t, { storage });
+      const members = await startReady(cluster, 1, 2, 3);
+      const [client] = await startReady(cluster, 4);
+      await client.ask('load', 'key', 2000, 256);
+      const { count } = await writeDuring(client, 'during', async () => {
+        for (const [i, node] of members.entries()) {
+          // After the graceful shutdown of n3, the non-voting node has its vote.
+          node.signal(i === 2 ? 'SIGTERM' : 'SIGKILL');
+          await node.ended;
+          const [again] = await startReady(cluster, i + 1);
+          assertResult(await again.ask('put', `first of ${i}`, 1), { ok: true, value: 1 });
+          assert.equal(await again.ask('useName', `name ${i}`), true);
+        }
+      });
+      assert.deepEqual(await client.ask('missing', 'key', 2000), NOTHING_MISSING);
+      assert.deepEqual(await client.ask('missing', 'during', count), NOTHING_MISSING);
+    },
+  );
 
   test(`a member whose system thread is killed votes again: ${storage}`, { skip: unlessSoak }, async (t) => {
     const [a, b, c] = await startReady(await createCluster(t, { storage }), 1, 2, 3);
@@ -158,7 +168,7 @@ test('a key that is bound to a process is erased on every node after the process
   }
 });
 
-test('a key that is bound to a process on a paused node is erased within seconds', async (t) => {
+test('a key that is bound to a process on a paused node is erased within seconds', { skip: unlessSoak }, async (t) => {
   const [a, , c] = await startReady(await createCluster(t), 1, 2, 3);
   assert.deepEqual(await c.ask('bind', 'bound', 1), { ok: true, value: 1 });
   const pausedAt = performance.now();

@@ -13,7 +13,7 @@ class Order extends Actor {
   state = { steps: 0 };
 
   place(): void {
-    void orders.send('warehouse').pack();
+    this.send(orders, 'warehouse').pack();
   }
 
   pack(): void {
@@ -47,7 +47,7 @@ test('health and metrics show a blocked actor, its backlog, and the runs of meth
     quorate.health().waits.map(({ code }) => code),
     ['actors_blocked'],
   );
-  const lines = (await quorate.metricsText()).split('\n');
+  const shows = async (line: string): Promise<boolean> => (await quorate.metricsText()).split('\n').includes(line);
   for (const line of [
     'quorate_actors_active{type="order"} 2',
     'quorate_actors_parked{type="order"} 1',
@@ -59,7 +59,7 @@ test('health and metrics show a blocked actor, its backlog, and the runs of meth
     'quorate_actor_runs_total{type="order",kind="timer",outcome="done"} 1',
     'quorate_cron_runs_total{schedule="report",outcome="done"} 1',
   ])
-    assert.ok(lines.includes(line), line);
+    await until(() => shows(line), line);
   for (const message of await orders.parked()) await orders.discard(message);
   await until(() => quorate.health().waits.length === 0);
 });
@@ -77,5 +77,7 @@ test('a trace continues through a call and a message into their methods', async 
     chain.unshift(span.name);
     span = spans.find((one) => one.spanContext().spanId === parent);
   }
+  const kinds = ['order.place', 'order.pack'].map((method) => spans.find(({ name }) => name === method)?.kind);
+  assert.deepEqual(kinds, [api.SpanKind.SERVER, api.SpanKind.CONSUMER]);
   assert.deepEqual(chain, ['request', 'call order.place', 'order.place', 'send order.pack', 'order.pack']);
 });

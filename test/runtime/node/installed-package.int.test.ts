@@ -6,6 +6,7 @@ import { after, before, test, type TestContext } from 'node:test';
 import { installPackage, type Installed } from '../../kit/installed.ts';
 import { freePort } from '../../kit/ports.ts';
 import { startProgram, type Program } from '../../kit/programs.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 /**
  * A server that depends on the identity of its class, its atoms and its process. None of them would be recognized by a
@@ -119,13 +120,17 @@ test('node --import tsx runs a TypeScript application', async (t) => {
   await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, TIMEOUT_MS);
 });
 
-test('an ES module that imports a CommonJS counter.ts gets a warning whose remedy works', async (t) => {
-  for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
-  const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
-  await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, TIMEOUT_MS);
-  await mixed.printed(/may be another copy.*put "type": "module"/, TIMEOUT_MS);
-  await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, TIMEOUT_MS);
-});
+test(
+  'an ES module that imports a CommonJS counter.ts gets a warning whose remedy works',
+  { skip: unlessSoak },
+  async (t) => {
+    for (const type of ['module', 'commonjs']) application.write(`${type}/app.mts`, APP);
+    const mixed = await start(t, '--import', 'tsx', 'commonjs/app.mts');
+    await mixed.printed(/QUORATE_COPIES.*put "type": "module" into package\.json/, TIMEOUT_MS);
+    await mixed.printed(/may be another copy.*put "type": "module"/, TIMEOUT_MS);
+    await (await start(t, '--import', 'tsx', 'module/app.mts')).printed(DONE, TIMEOUT_MS);
+  },
+);
 
 test('an example runs after it is copied out of the package', async (t) => {
   const { directory } = application;
@@ -135,7 +140,7 @@ test('an example runs after it is copied out of the package', async (t) => {
   await (await start(t, TSX, 'module/examples/lock/main.ts')).printed(/^seat 1 sold by /m, TIMEOUT_MS);
 });
 
-test('tsx watch restarts a node when its source changes', async (t) => {
+test('tsx watch restarts a node when its source changes', { skip: unlessSoak }, async (t) => {
   const write = (word: string): string =>
     application.write('module/watched.ts', `${WATCHED}console.log('${word}', node.threads);`);
   const program = await start(t, TSX, 'watch', '--clear-screen=false', write('first'));

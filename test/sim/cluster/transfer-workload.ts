@@ -22,7 +22,7 @@ interface Instance {
 
 const AUDIT_MS = 1000;
 /** Longer than the retention of events, idempotency keys and the results of calls. */
-const EXPIRY_MS = 25 * 3_600_000;
+const EXPIRY_MS = (7 * 24 + 1) * 3_600_000;
 
 export class TransferWorkload {
   readonly counts = { appliedOrders: 0, refusedOrders: 0, unknownOrders: 0, seenEvents: 0, unparkedMessages: 0 };

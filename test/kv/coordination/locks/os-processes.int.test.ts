@@ -15,6 +15,7 @@ import {
   type ThreePrograms,
 } from '../../kit/lock-programs.ts';
 import { createWorkLog, turnsIn } from '../../kit/work-log.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const LEASE_MS = 4000;
 /** No test waits for a lease of this length, and a busy machine does not make it expire. */
@@ -107,20 +108,26 @@ test("negative control: with takeover: 'fenced', the work log shows the overlap 
   assert.deepEqual(turnsIn(workLog).slice(0, 3), [before.token, after.token, before.token]);
 });
 
-test('a non-voting node keeps its 100 locks while the voters are killed and restarted one by one', async (t) => {
-  const cluster = await createLockCluster(t, LONG_LEASE_MS / 2);
-  const voters = await startThree(cluster);
-  const client = await startReady(cluster, 4);
-  const keys = Array.from({ length: 100 }, (_, i) => `lock ${i}`);
-  const held = await Promise.all(keys.map((key) => hold(client, key)));
-  for (const [index, voter] of voters.entries()) {
-    await voter.kill();
-    await startReady(cluster, index + 1);
-  }
-  let states = await statesAt(client);
-  await until(async () => Object.values((states = await statesAt(client))).every(({ state }) => state !== 'doubtful'));
-  assert.deepEqual(
-    keys.map((key) => [states[key]?.state, states[key]?.token]),
-    held.map(({ token }) => ['held', token]),
-  );
-});
+test(
+  'a non-voting node keeps its 100 locks while the voters are killed and restarted one by one',
+  { skip: unlessSoak },
+  async (t) => {
+    const cluster = await createLockCluster(t, LONG_LEASE_MS / 2);
+    const voters = await startThree(cluster);
+    const client = await startReady(cluster, 4);
+    const keys = Array.from({ length: 100 }, (_, i) => `lock ${i}`);
+    const held = await Promise.all(keys.map((key) => hold(client, key)));
+    for (const [index, voter] of voters.entries()) {
+      await voter.kill();
+      await startReady(cluster, index + 1);
+    }
+    let states = await statesAt(client);
+    await until(async () =>
+      Object.values((states = await statesAt(client))).every(({ state }) => state !== 'doubtful'),
+    );
+    assert.deepEqual(
+      keys.map((key) => [states[key]?.state, states[key]?.token]),
+      held.map(({ token }) => ['held', token]),
+    );
+  },
+);

@@ -106,12 +106,16 @@ for (const hasStandbys of [true, false]) {
   });
 }
 
-test('singletons by key that one node asks for run on all nodes that list their class as startable', async (t) => {
-  const programs = await Programs.start(t, false);
-  const keys = Array.from({ length: 60 }, (_, i) => i);
-  const replies = (await programs.others('')[0]?.ask('addToRooms', ...keys)) as [count: number, node: string][];
-  assert.equal(new Set(replies.map(([, node]) => node)).size, 3);
-});
+test(
+  'singletons by key that one node asks for run on all nodes that list their class as startable',
+  { skip: unlessSoak },
+  async (t) => {
+    const programs = await Programs.start(t, false);
+    const keys = Array.from({ length: 60 }, (_, i) => i);
+    const replies = (await programs.others('')[0]?.ask('addToRooms', ...keys)) as [count: number, node: string][];
+    assert.equal(new Set(replies.map(([, node]) => node)).size, 3);
+  },
+);
 
 async function stopWithMany(t: TestContext, count: number): Promise<void> {
   const [first, second] = (await Programs.start(t, false)).others('') as [Program, Program];
@@ -126,7 +130,9 @@ async function stopWithMany(t: TestContext, count: number): Promise<void> {
   assert.equal(await second.ask('running'), count);
 }
 
-test('a node with 500 singletons stops, and another node can then start them', (t) => stopWithMany(t, 500));
+test('a node with 500 singletons stops, and another node can then start them', { skip: unlessSoak }, (t) =>
+  stopWithMany(t, 500),
+);
 
 test('a node with 5,000 singletons stops within 5 s, and another node can then start them', { skip: unlessSoak }, (t) =>
   stopWithMany(t, 5000),

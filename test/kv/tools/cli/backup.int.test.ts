@@ -8,6 +8,7 @@ import { writeBackup } from '../../../../kv/tools/backup/file.ts';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { canonicalKey, realEnv, termToText } from '../../../../runtime/internal.ts';
 import { until } from '../../../kit/wait.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { Machine, type RunningCommand } from './machine.ts';
 
 interface TestCluster {
@@ -127,24 +128,28 @@ test('a restore derives the wake-ups of actors from their timers', async (contex
   await target.run(`for await (const { hasRung } of alarms.watch('anna')) if (hasRung) break;`);
 });
 
-test('a backup of a busy actor has the rows of its state, and its waiting messages', async (context) => {
-  const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
-  const file = join(source.machine.directory, 'backup');
-  const register = `globalThis.books = actors('book', class extends Actor {
+test(
+  'a backup of a busy actor has the rows of its state, and its waiting messages',
+  { skip: unlessSoak },
+  async (context) => {
+    const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
+    const file = join(source.machine.directory, 'backup');
+    const register = `globalThis.books = actors('book', class extends Actor {
     state = { edition: 0 };
     pages = this.storage('pages');
     print() { this.state.edition += 1; for (let i = 0; i < 50; i++) this.pages.set(i, [this.state.edition, 'x'.repeat(500)]); }
     async check() { return (await this.pages.list()).filter(({ value }) => value[0] === this.state.edition).length; }
   });`;
-  await source.run(`${register}
+    await source.run(`${register}
     await actors('letter', class extends Actor { read() {} }, { host: false }).send('anna').read();
     await books.get('a').print();
     void (async () => { for (;;) await books.get('a').print(); })();`);
-  await succeed(source, 'backup', file);
-  await succeed(target, 'restore', file);
-  assert.equal(await target.run(`${register} return books.get('a').check();`), 50);
-  await target.run(`await new Promise((read) => actors('letter', class extends Actor { read() { read(); } }));`);
-});
+    await succeed(source, 'backup', file);
+    await succeed(target, 'restore', file);
+    assert.equal(await target.run(`${register} return books.get('a').check();`), 50);
+    await target.run(`await new Promise((read) => actors('letter', class extends Actor { read() { read(); } }));`);
+  },
+);
 
 test('a backup has the keys of a bucket that no node runs, unless that bucket is skipped', async (context) => {
   const cluster = await startCluster(context);
@@ -188,39 +193,43 @@ test('a backup during writes contains every write that was acknowledged before i
   }
 });
 
-test('an interrupted restore can be run again, and an interrupted backup leaves the earlier file', async (context) => {
-  const cluster = await startCluster(context);
-  const { machine, run } = cluster;
-  const [file, other] = [join(machine.directory, 'backup'), join(machine.directory, 'other')];
-  const header = { createdAt: new Date().toISOString(), buckets: ['PaxosKV'] };
-  const entries = Array.from({ length: 15_000 }, (_, i) => {
-    const until = i === 1 ? Date.now() - 1 : null;
-    return { bucket: 'PaxosKV', key: canonicalKey(i), value: termToText(i), writeOnce: false, until, parent: null };
-  });
-  await writeBackup(realEnv, file, header, Readable.from([entries]));
-  await writeBackup(realEnv, other, header, Readable.from([]));
+test(
+  'an interrupted restore can be run again, and an interrupted backup leaves the earlier file',
+  { skip: unlessSoak },
+  async (context) => {
+    const cluster = await startCluster(context);
+    const { machine, run } = cluster;
+    const [file, other] = [join(machine.directory, 'backup'), join(machine.directory, 'other')];
+    const header = { createdAt: new Date().toISOString(), buckets: ['PaxosKV'] };
+    const entries = Array.from({ length: 15_000 }, (_, i) => {
+      const until = i === 1 ? Date.now() - 1 : null;
+      return { bucket: 'PaxosKV', key: canonicalKey(i), value: termToText(i), writeOnce: false, until, parent: null };
+    });
+    await writeBackup(realEnv, file, header, Readable.from([entries]));
+    await writeBackup(realEnv, other, header, Readable.from([]));
 
-  const restore = machine.start(['restore', file]);
-  await run(`for await (const { kind } of PaxosKV.watch({ key: 0 })) if (kind === 'value') break;
+    const restore = machine.start(['restore', file]);
+    await run(`for await (const { kind } of PaxosKV.watch({ key: 0 })) if (kind === 'value') break;
     process.kill(${restore.child.pid}, 'SIGINT');`);
-  assert.equal((await restore.ended).status, EXIT_CODES.interrupted.code);
-  assert.equal(await run(`await kv.set(0, 'newer'); return kv.get(14999)`), null);
-  await until(async () => (await run('return quorate.health().ready')) === false, 'the node not to be ready');
-  assert.match((await machine.run(['status'])).stdout, /only a part of a backup/);
-  assert.equal((await machine.run(['backup', other])).status, EXIT_CODES.refused.code);
-  await assertRefused(cluster, other, /another backup/);
-  const { status, stdout } = await machine.run(['restore', file, '--json']);
-  assert.equal(status, EXIT_CODES.refused.code);
-  const { restored, expired, conflicting } = JSON.parse(stdout) as Record<string, number>;
-  assert.deepEqual({ restored, expired, conflicting }, { restored: 14_998, expired: 1, conflicting: 1 });
-  assert.deepEqual(await run(`return [await kv.get(0), (await keys()).length]`), ['newer', 14_999]);
+    assert.equal((await restore.ended).status, EXIT_CODES.interrupted.code);
+    assert.equal(await run(`await kv.set(0, 'newer'); return kv.get(14999)`), null);
+    await until(async () => (await run('return quorate.health().ready')) === false, 'the node not to be ready');
+    assert.match((await machine.run(['status'])).stdout, /only a part of a backup/);
+    assert.equal((await machine.run(['backup', other])).status, EXIT_CODES.refused.code);
+    await assertRefused(cluster, other, /another backup/);
+    const { status, stdout } = await machine.run(['restore', file, '--json']);
+    assert.equal(status, EXIT_CODES.refused.code);
+    const { restored, expired, conflicting } = JSON.parse(stdout) as Record<string, number>;
+    assert.deepEqual({ restored, expired, conflicting }, { restored: 14_998, expired: 1, conflicting: 1 });
+    assert.deepEqual(await run(`return [await kv.get(0), (await keys()).length]`), ['newer', 14_999]);
 
-  const earlier = readFileSync(other);
-  const hasTemporaryFile = (): boolean => readdirSync(machine.directory).some((name) => name.endsWith('.tmp'));
-  const backup = machine.start(['backup', other]);
-  await until(hasTemporaryFile, 'the backup to begin');
-  backup.kill('SIGTERM');
-  assert.equal((await backup.ended).status, 143);
-  assert.deepEqual([readFileSync(other), hasTemporaryFile()], [earlier, false]);
-  assert.equal((await machine.run(['backup', join(other, 'no directory')])).status, EXIT_CODES.state.code);
-});
+    const earlier = readFileSync(other);
+    const hasTemporaryFile = (): boolean => readdirSync(machine.directory).some((name) => name.endsWith('.tmp'));
+    const backup = machine.start(['backup', other]);
+    await until(hasTemporaryFile, 'the backup to begin');
+    backup.kill('SIGTERM');
+    assert.equal((await backup.ended).status, 143);
+    assert.deepEqual([readFileSync(other), hasTemporaryFile()], [earlier, false]);
+    assert.equal((await machine.run(['backup', join(other, 'no directory')])).status, EXIT_CODES.state.code);
+  },
+);

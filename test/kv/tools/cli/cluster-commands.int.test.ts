@@ -72,16 +72,20 @@ test('resize prints what it waits for, and withdraws its request when it is inte
   assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
 });
 
-test('resize continues on another member when the member that it contacted stops', async (context) => {
-  const machine = await Machine.create(context);
-  const [asked] = await startThree(machine);
-  const resize = machine.start(['resize', '2', '--json', '--name', 'n1@127.0.0.1']);
-  await resize.until(SHRINK_WAITS);
-  asked?.child.kill('SIGTERM');
-  const { status, stdout, stderr } = await resize.ended;
-  assert.equal(status, 0, stderr);
-  assert.deepEqual((JSON.parse(stdout) as ClusterStatus).members.toSorted(), ['n2@127.0.0.1', 'n3@127.0.0.1']);
-});
+test(
+  'resize continues on another member when the member that it contacted stops',
+  { skip: unlessSoak },
+  async (context) => {
+    const machine = await Machine.create(context);
+    const [asked] = await startThree(machine);
+    const resize = machine.start(['resize', '2', '--json', '--name', 'n1@127.0.0.1']);
+    await resize.until(SHRINK_WAITS);
+    asked?.child.kill('SIGTERM');
+    const { status, stdout, stderr } = await resize.ended;
+    assert.equal(status, 0, stderr);
+    assert.deepEqual((JSON.parse(stdout) as ClusterStatus).members.toSorted(), ['n2@127.0.0.1', 'n3@127.0.0.1']);
+  },
+);
 
 test(
   'after two of three members are lost, status reports no_quorum and force-reset recovers the keys of the third',
@@ -149,7 +153,7 @@ test('status finds an application through --data-dir or through environment vari
     assert.match(stdout, /seen by app@127\.0\.0\.1/, stderr);
 });
 
-test('status distinguishes a paused node from a node that is not running', async (context) => {
+test('status distinguishes a paused node from a node that is not running', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   // The first node serves as EPMD, so it must not be paused.
   await machine.start(['node', '2', '--no-repl']).until(/quorum:no/);
@@ -175,14 +179,18 @@ test('status reports a broken connection between two other members once', async 
   await until(prints(cut), undefined, SETTLED_MS);
 });
 
-test('a paused member does not prevent status from printing the view of another member', async (context) => {
-  const machine = await Machine.create(context);
-  // The first node serves as EPMD, so it must not be paused.
-  await machine.start(['node', '1', '--no-repl']).until(/quorum:no/);
-  const others = [2, 3].map((number) => machine.start(['node', String(number), '--no-repl']));
-  await untilStatus(machine, 1, ({ connected, waits }) => connected === 3 && waits.length === 0);
-  others[1]?.kill('SIGSTOP');
-  const { status, stdout, stderr } = await machine.run(['status', '--name', 'n1@127.0.0.1']);
-  assert.equal(status, 0, stderr);
-  assert.match(stdout, /^\[quorum:yes\] .* seen by n1@/);
-});
+test(
+  'a paused member does not prevent status from printing the view of another member',
+  { skip: unlessSoak },
+  async (context) => {
+    const machine = await Machine.create(context);
+    // The first node serves as EPMD, so it must not be paused.
+    await machine.start(['node', '1', '--no-repl']).until(/quorum:no/);
+    const others = [2, 3].map((number) => machine.start(['node', String(number), '--no-repl']));
+    await untilStatus(machine, 1, ({ connected, waits }) => connected === 3 && waits.length === 0);
+    others[1]?.kill('SIGSTOP');
+    const { status, stdout, stderr } = await machine.run(['status', '--name', 'n1@127.0.0.1']);
+    assert.equal(status, 0, stderr);
+    assert.match(stdout, /^\[quorum:yes\] .* seen by n1@/);
+  },
+);

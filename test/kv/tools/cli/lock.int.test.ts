@@ -111,7 +111,7 @@ test('killing quorate kills its command, and the next command gets the lock when
 for (const signal of ['SIGTERM', 'SIGKILL'] as const)
   test(
     `a child in the separate process group of timeout is stopped too: ${signal}`,
-    { skip: process.platform !== 'linux' && 'only Linux lists a session' },
+    { skip: unlessSoak || (process.platform !== 'linux' && 'only Linux lists a session') },
     async () => {
       const first = lockShell(shared, `timeout 30 sh -c 'echo "child $$"; exec sleep 30'; true`);
       const [, child] = await first.until(/child (\d+)/);
@@ -121,7 +121,7 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const)
     },
   );
 
-test('the port of one member is not used for the other members on its host', async (context) => {
+test('the port of one member is not used for the other members on its host', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const port = ['--port', String(await freePort())];
   machine.start(['node', '2', '--no-repl']);
@@ -158,7 +158,7 @@ test('--release stops the command with SIGTERM and then SIGKILL before the next 
   assert.equal((await shared.run([...release, '--force'])).status, EXIT_CODES.refused.code);
 });
 
-test('singletons are listed separately from locks, and can be released', async (context) => {
+test('singletons are listed separately from locks, and can be released', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   await node.type(`const visits = Paxtor.name('visits', (self) => Agent.startLink(() => 7, { self }));`, /^/);
@@ -177,7 +177,7 @@ test('singletons are listed separately from locks, and can be released', async (
   assert.equal((await machine.run(['singletons'])).stdout, '');
 });
 
-test('a string is not listed or released as the key that it looks like', async (context) => {
+test('a string is not listed or released as the key that it looks like', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   const hold = 'new Promise((held) => withLock(key, () => new Promise(held)).catch(String))';
@@ -254,23 +254,27 @@ test('--wait is also the timeout for the cluster to bootstrap', { skip: unlessSo
   assert.equal(status, 0, stderr);
 });
 
-test('a command that has filled the pipe of its stderr is still killed in time', async (context) => {
-  const { machine } = await startMachine(context);
-  const code = `trap "" TERM; yes >&2 & echo "child $$"; wait`;
-  const lock = `'${process.execPath}' '${COMMAND}' lock job -- sh -c '${code}'`;
-  const [, child] = await machine.startShell(`{ ${lock} 2>&1 >&3 | sleep 1000; } 3>&1`).until(/child (\d+)/);
-  await machine.run(['locks', '--release', 'job', '--force']);
-  assert.equal(isAlive(child), false);
-});
+test(
+  'a command that has filled the pipe of its stderr is still killed in time',
+  { skip: unlessSoak },
+  async (context) => {
+    const { machine } = await startMachine(context);
+    const code = `trap "" TERM; yes >&2 & echo "child $$"; wait`;
+    const lock = `'${process.execPath}' '${COMMAND}' lock job -- sh -c '${code}'`;
+    const [, child] = await machine.startShell(`{ ${lock} 2>&1 >&3 | sleep 1000; } 3>&1`).until(/child (\d+)/);
+    await machine.run(['locks', '--release', 'job', '--force']);
+    assert.equal(isAlive(child), false);
+  },
+);
 
-test('a lock that is taken away is kept for the lease duration of its holder', async () => {
+test('a lock that is taken away is kept for the lease duration of its holder', { skip: unlessSoak }, async () => {
   await lockShell(shared, 'echo has it; sleep 1000', '--lease', '4000').until(/has it/);
   const sinceMs = performance.now();
   assert.match((await shared.run(['locks', '--release', 'job', '--force'])).stderr, /Holding job for 4 s/);
   assert.ok(performance.now() - sinceMs > 4000);
 });
 
-test('a lock that is taken away stays blocked if the releasing command is killed', async () => {
+test('a lock that is taken away stays blocked if the releasing command is killed', { skip: unlessSoak }, async () => {
   await lockShell(shared, 'echo has it; sleep 1000', '--lease', '10000').until(/has it/);
   const sinceMs = performance.now();
   const release = shared.start(['locks', '--release', 'job', '--force']);
@@ -280,7 +284,7 @@ test('a lock that is taken away stays blocked if the releasing command is killed
   assert.ok(performance.now() - sinceMs > 10_000);
 });
 
-test('--release reports when the lock is taken away from it in turn', async (context) => {
+test('--release reports when the lock is taken away from it in turn', { skip: unlessSoak }, async (context) => {
   const { machine } = await startMachine(context);
   await lockShell(machine, 'echo has it; sleep 1000', '--lease', '30000').until(/has it/);
   const release = (): RunningCommand => machine.start(['locks', '--release', 'job', '--force']);
@@ -295,7 +299,7 @@ test("an empty QUORATE_DATA_DIR directory does not fall back to the user's clust
   assert.equal((await shared.startShell(line).ended).status, EXIT_CODES.unreachable.code);
 });
 
-test('--port applies only to the node that listens there', async (context) => {
+test('--port applies only to the node that listens there', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const port = ['--port', String(await freePort())];
   machine.start(['node', '1', '--no-repl', ...port]);

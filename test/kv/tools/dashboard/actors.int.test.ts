@@ -39,17 +39,22 @@ async function openDashboard(quorate: Quorate): Promise<<T>(path: string) => Pro
 async function checkListing(quorate: Quorate): Promise<void> {
   const ask = await openDashboard(quorate);
   const long = 'x'.repeat(50_000);
-  const { node } = await quorate.node.run(async () => {
+  await quorate.node.run(async () => {
     await drafts.get('long').write(long);
     await notes.get('anna').write('hello');
     await notes.get('anna').expire(3_600_000);
-    return notes.pid('anna');
   });
   const first = async (type: string) => (await ask<ActorsResponse>(`actors?type=${type}`)).shown[0];
   await eventually(async () => (await first('draft'))?.node === null);
   assert.match((await first('draft'))?.state ?? '', /^\{ text: 'x+…$/);
-  const anna = { type: 'note', id: keyId('anna'), key: 'anna', node, state: "{ text: 'hello' }", timers: 1 };
-  assert.deepEqual(await first('note'), anna);
+  // The actor moves while its hosts are still joining.
+  let listed: ListedActor | undefined;
+  await eventually(async () => {
+    const { node } = await quorate.node.run(() => notes.pid('anna'));
+    return (listed = await first('note'))?.node === node;
+  });
+  const anna = { type: 'note', id: keyId('anna'), key: 'anna', state: "{ text: 'hello' }", timers: 1 };
+  assert.deepEqual(listed, { ...anna, node: listed?.node });
   const detail = await ask<ObservedActor>(`actor?type=draft&id=${keyId('long')}`);
   assert.ok(detail.state?.fullText.includes(long));
   assert.equal((await ask<ObservedActor>(`actor?type=note&id=${keyId('nobody')}`)).exists, false);

@@ -5,6 +5,7 @@ import type { ClusterResponse } from '../../../../kv/tools/dashboard/api-types.t
 import { skipWithoutChromium, startBrowser } from '../../../kit/browser.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
 import { ClusterProgram, type NodeProgram } from '../../kit/cluster-program.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { enlarged, isWide, VIEWS, watch } from './kit.ts';
 
 type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop'>;
@@ -119,7 +120,7 @@ test('the dashboard works in a browser on a three-node cluster', { skip }, async
 
 test(
   'the schedules view has headings, a legend and past runs, and shows an error without a quorum',
-  { skip },
+  { skip: unlessSoak || skip },
   async (t) => {
     const { nodes, url } = await openShop(t);
     const page = await (await startBrowser(t, { viewport: { width: 1280, height: 840 } })).newPage();
@@ -141,7 +142,7 @@ test(
   },
 );
 
-test('fifty nodes with long names fit the screen', { skip }, async (t) => {
+test('fifty nodes with long names fit the screen', { skip: unlessSoak || skip }, async (t) => {
   const { url } = await openShop(t);
   const context = await startBrowser(t, { viewport: { width: 1280, height: 840 } });
   const complaints = watch(context, url);

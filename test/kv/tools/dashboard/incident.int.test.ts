@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../../../kit/directories.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
-import { isSoak } from '../../../kit/soak.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { NodeProgram } from '../../kit/cluster-program.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
 import { isWide, VIEWS, watch } from './kit.ts';
@@ -226,17 +226,12 @@ interface Mode {
   readonly checks?: readonly string[];
 }
 
-/** These checks test the page more than the store, so outside the soak tier they run only in Postgres mode. */
-const ABOUT_THE_PAGE = /^(?:a link|crashes are counted|a search|loading)/;
-const CHECKS_OF_STORE = Object.keys(CHECKS).filter((check) => isSoak || !ABOUT_THE_PAGE.test(check));
-
 const thrice = (options: object): object[] => [options, options, options];
 
 const MODES: Readonly<Record<string, Mode>> = {
   local: {
     header: 'local store available',
     options: async (_t, dataDir) => thrice({ local: true, dataDir }),
-    checks: CHECKS_OF_STORE,
   },
   Paxos: {
     header: 'quorum, 3 of 3',
@@ -244,7 +239,6 @@ const MODES: Readonly<Record<string, Mode>> = {
       const peers = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
       return ['a', 'b', 'c'].map((name) => ({ peers, cookie: 'secret', dataDir: join(directory, name) }));
     },
-    checks: CHECKS_OF_STORE,
   },
   Postgres: {
     skip: skipWithoutPostgres(),
@@ -263,7 +257,7 @@ const MODES: Readonly<Record<string, Mode>> = {
 for (const [name, mode] of Object.entries(MODES))
   test(
     `an operator handles an incident in ${name} mode`,
-    { skip: skipWithoutChromium() || (mode.skip ?? false) },
+    { skip: (name !== 'Postgres' && unlessSoak) || skipWithoutChromium() || (mode.skip ?? false) },
     async (t) => {
       const nodes: Shop[] = [];
       t.after(() => Promise.all(nodes.map((node) => node.kill())));

@@ -26,6 +26,7 @@ import { GenServer, Next, Supervisor } from '../../../../supervisors/index.ts';
 import { callServer } from '../../../../supervisors/server/call.ts';
 import { retainedHeap } from '../../../kit/heap.ts';
 import { eventually, LONG_LEASE, withCluster } from '../../kit/in-process-cluster.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 type KeysResponse = Paged<ListedKey>;
 type Ask = <T>(path: string) => Promise<T>;
@@ -315,7 +316,7 @@ test('the dashboard moves a singleton to another node', () =>
     { actions: true },
   ));
 
-test('data is collected only when a browser requests it', (t) => {
+test('data is collected only when a browser requests it', { skip: unlessSoak }, (t) => {
   const { mock } = t.mock.method(Collector.prototype, 'poll');
   return withDashboard(async ([first], ask) => {
     const ticks: unknown[] = [];

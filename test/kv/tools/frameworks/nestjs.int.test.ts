@@ -11,6 +11,7 @@ import { latestTick } from '../../../../kv/tools/frameworks/nestjs-ticks.ts';
 import { OncePerTick, QUORATE, QuorateModule } from '../../../../kv/tools/frameworks/nestjs.ts';
 import { kv, type Quorate } from '../../../../kv/index.ts';
 import { prepareStreams, subscribeToAll } from './streams.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const ALONE = { dataDir: null, logger: false } as const;
 
@@ -101,42 +102,46 @@ test('the name option of @Cron identifies a job whose class has been renamed', a
   assert.equal(runs, 1);
 });
 
-test('a timer that fires at any time before the next tick is attributed to its own tick', async (t) => {
-  const presets = 'yearly monthly weekly daily hourly minutely secondly weekdays weekends'.split(' ');
-  const expressions = [
-    ...Object.values(CronExpression),
-    ...presets.map((name) => `@${name}`),
-    '0 9 13 * fri',
-    '*/90 * * * *',
-    '0 5/48 * * *',
-    '0 0 * * 5/2',
-    '0 0 * * FRI/2',
-    '0 0 1 */12 *',
-  ];
-  const zones: [CronOptions, string | undefined][] = [
-    [{}, undefined],
-    [{ timeZone: 'America/New_York' }, 'America/New_York'],
-    [{ utcOffset: 330 }, 'UTC+5:30'],
-    [{ timeZone: 'UTC+2' }, 'UTC+2'],
-    [{ timeZone: 'utc-0:30' }, 'utc-0:30'],
-    [{ timeZone: 'BST' }, 'BST'],
-    [{ timeZone: 'local' }, undefined],
-  ];
-  class Jobs {
-    @Cron('* * * * *', { ...BY_HAND, name: 'job' })
-    run(): void {}
-  }
-  const job = (await startApp(t, Jobs)).get(SchedulerRegistry).getCronJob('job');
-  const CronTime = job.cronTime.constructor as new (source: string) => typeof job.cronTime;
-  for (const cronTime of expressions) {
-    for (const [options, zone] of zones) {
-      const after = (ms: number): number => new CronTime(cronTime).getNextDateFrom(new Date(ms), zone).toMillis();
-      const tickMs = after(Date.parse('2030-06-14T21:59:58Z'));
-      const ticks = [tickMs, tickMs + 40, after(tickMs) - 1].map((ms) => latestTick({ ...options, cronTime }, ms));
-      assert.deepEqual(ticks, [tickMs, tickMs, tickMs], `${cronTime} in ${zone}`);
+test(
+  'a timer that fires at any time before the next tick is attributed to its own tick',
+  { skip: unlessSoak },
+  async (t) => {
+    const presets = 'yearly monthly weekly daily hourly minutely secondly weekdays weekends'.split(' ');
+    const expressions = [
+      ...Object.values(CronExpression),
+      ...presets.map((name) => `@${name}`),
+      '0 9 13 * fri',
+      '*/90 * * * *',
+      '0 5/48 * * *',
+      '0 0 * * 5/2',
+      '0 0 * * FRI/2',
+      '0 0 1 */12 *',
+    ];
+    const zones: [CronOptions, string | undefined][] = [
+      [{}, undefined],
+      [{ timeZone: 'America/New_York' }, 'America/New_York'],
+      [{ utcOffset: 330 }, 'UTC+5:30'],
+      [{ timeZone: 'UTC+2' }, 'UTC+2'],
+      [{ timeZone: 'utc-0:30' }, 'utc-0:30'],
+      [{ timeZone: 'BST' }, 'BST'],
+      [{ timeZone: 'local' }, undefined],
+    ];
+    class Jobs {
+      @Cron('* * * * *', { ...BY_HAND, name: 'job' })
+      run(): void {}
     }
-  }
-});
+    const job = (await startApp(t, Jobs)).get(SchedulerRegistry).getCronJob('job');
+    const CronTime = job.cronTime.constructor as new (source: string) => typeof job.cronTime;
+    for (const cronTime of expressions) {
+      for (const [options, zone] of zones) {
+        const after = (ms: number): number => new CronTime(cronTime).getNextDateFrom(new Date(ms), zone).toMillis();
+        const tickMs = after(Date.parse('2030-06-14T21:59:58Z'));
+        const ticks = [tickMs, tickMs + 40, after(tickMs) - 1].map((ms) => latestTick({ ...options, cronTime }, ms));
+        assert.deepEqual(ticks, [tickMs, tickMs, tickMs], `${cronTime} in ${zone}`);
+      }
+    }
+  },
+);
 
 test('listed hours tick in an hour that the clock repeats or skips, and a single hour ticks once', () => {
   const tickAt = (cronTime: string, now: string): string =>
