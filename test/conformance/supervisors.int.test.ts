@@ -4,8 +4,8 @@ import { assertConforms, groupOf, loadSupervisorsKit } from './kit.ts';
 import { appliesTo } from './supervisors/runner.ts';
 
 const kit = loadSupervisorsKit();
-/** Across threads the scenarios wait in real time, so the remaining groups are left to the soak test. */
-const GROUPS_ON_THREADS = ['one_for_all', 'gs_name'];
+/** The scenarios wait in real time, so each test takes a sample. The soak test runs all. */
+const GROUPS_ON_THREADS = ['gs_name'];
 
 test('supervisors and servers match OTP 25 across worker threads', () => {
   const files = kit.files.filter((file) => appliesTo('threads', file) && GROUPS_ON_THREADS.includes(groupOf(file)));
@@ -13,6 +13,6 @@ test('supervisors and servers match OTP 25 across worker threads', () => {
 });
 
 test('servers match OTP 25 across nodes', () => {
-  const files = kit.files.filter((file) => appliesTo('nodes', file));
+  const files = kit.files.filter((file) => appliesTo('nodes', file)).filter((_, index) => index % 3 === 0);
   return assertConforms(kit, 'nodes', files);
 });

@@ -9,6 +9,7 @@ import { parse } from 'yaml';
 import type { ClusterResponse, CoordinationResponse } from '../../kv/tools/dashboard/api-types.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
 import {
@@ -29,9 +30,15 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cl
 
 /** These pages tell the reader to use `tsx`. */
 const FIRST_PAGES = ['README.md', 'docs/getting-started.md'];
+/** Every block is compiled, but each program that runs costs a second. The soak tier runs those of all pages. */
+const ALWAYS_RUN = /^README|\/guides\/(?:actor|locks|transactions)/;
 const NOT_CODE = ['mermaid', 'text'];
-/** These blocks have their own tests: sql-fencing.int.test.ts and elixir.int.test.ts. */
-const TESTED_ELSEWHERE = ['docs/guides/locks.md sql', 'docs/guides/erlang-elixir.md elixir'];
+/** These blocks have their own tests: sql-fencing, postgres-sql and elixir. */
+const TESTED_ELSEWHERE = [
+  'docs/guides/locks.md sql',
+  'docs/operations/postgres.md sql',
+  'docs/guides/erlang-elixir.md elixir',
+];
 const isChecked = (path: string, language: string): boolean =>
   !NOT_CODE.includes(language) && !TESTED_ELSEWHERE.includes(`${path} ${language}`);
 /** The blocks under this heading need packages that only orm-recipes.int.test.ts installs. */
@@ -78,7 +85,9 @@ for (const block of blocks) {
   const { path, language, line, code } = block;
   const isOnRedis = code.includes('REDIS_URLS');
   const isOnPostgres = code.includes('DATABASE_URL');
-  const skip = (isOnRedis && skipWithoutRedis()) || (isOnPostgres && skipWithoutPostgres());
+  const isLeftToSoak = /^[jt]s$/.test(language) && !ALWAYS_RUN.test(path);
+  const skip =
+    (isLeftToSoak && unlessSoak) || (isOnRedis && skipWithoutRedis()) || (isOnPostgres && skipWithoutPostgres());
   test(`the ${language} block of ${path} line ${line} works as written`, { skip }, async (t) => {
     if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
     if (language === 'yaml') return assert.equal(typeof parse(code), 'object');

@@ -19,7 +19,7 @@ import { repositoryRoot } from '../../scripts/repository.ts';
 
 const start = (machine: Machine, name: string): RunningCommand => machine.start([], exampleProgram(name));
 
-test('job-once: five reports run at five different seconds', async (context) => {
+test('job-once: five reports run at five different seconds', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);
   const { status, stdout, stderr } = await start(machine, 'job-once').ended;
   assert.equal(status, 0, stderr);
@@ -75,14 +75,18 @@ const partsOf = (lines: readonly string[], pattern: RegExp): string[] =>
     return pattern.exec(line)?.[1] as string;
   });
 
-test('lock: each sale happens once, with a higher token than the previous sale', async (context) => {
-  const lines = await linesOf(context, 'lock');
-  assert.deepEqual(partsOf(lines, /^seat (\d) sold by example[123]@127\.0\.0\.1, token/).sort(), [...'12345']);
-  const byToken = partsOf(lines, /token (\d+)$/)
-    .map((token, i) => ({ token: Number(token), seat: lines[i]?.charAt(5) }))
-    .sort((a, b) => a.token - b.token);
-  assert.equal(byToken.map(({ seat }) => seat).join(''), '54321');
-});
+test(
+  'lock: each sale happens once, with a higher token than the previous sale',
+  { skip: unlessSoak },
+  async (context) => {
+    const lines = await linesOf(context, 'lock');
+    assert.deepEqual(partsOf(lines, /^seat (\d) sold by example[123]@127\.0\.0\.1, token/).sort(), [...'12345']);
+    const byToken = partsOf(lines, /token (\d+)$/)
+      .map((token, i) => ({ token: Number(token), seat: lines[i]?.charAt(5) }))
+      .sort((a, b) => a.token - b.token);
+    assert.equal(byToken.map(({ seat }) => seat).join(''), '54321');
+  },
+);
 
 test('leader: each node leads once, and observers see only real leaders', { skip: unlessSoak }, async (context) => {
   const lines = await linesOf(context, 'leader');

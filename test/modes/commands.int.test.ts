@@ -213,7 +213,7 @@ test(
 
 test(
   'observe outlives the last instance, and reports an outage of the database',
-  { skip: SKIPS.Postgres },
+  { skip: unlessSoak || SKIPS.Postgres },
   async (t) => {
     const server = await PostgresServer.start(t);
     const store = await Store.open(t, 'local');

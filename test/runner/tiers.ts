@@ -42,7 +42,6 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
 export const RUN_ALONE: readonly string[] = [
   'deployments/local.int',
   'deployments/pm2.int',
-  'deployments/postgres.int',
   'deployments/redis.int',
   'kv/coordination/locks/os-processes.int',
   'kv/coordination/singletons/os-processes.int',
@@ -55,7 +54,7 @@ export const RUN_ALONE_IN_SOAK: readonly string[] = [
   'deployments/',
   'faults/faults.soak',
   'kv/membership/os-processes.int',
-  'kv/tools/dashboard/incident.int',
+  'kv/tools/dashboard/incident.soak',
 ];
 
 export function runsAlone(path: string, tier: Tier | undefined = tierOf(path)): boolean {

@@ -11,20 +11,14 @@ import { isSoak, unlessSoak } from '../kit/soak.ts';
 
 /** The number of seeds per scenario. For a longer run, use `npm run sim -- cluster --seeds 1000`. */
 const SEEDS = isSoak ? 2 : 1;
-/** The slowest scenarios. Each has a faster one with the same workload, except `everything`, which combines others. */
-const SLOW = [
-  'cluster/locks/takeovers',
-  'cluster/force-reset',
-  'cluster/transfers/faults',
-  'cluster/transfers/takeovers',
-  'cluster/transfers/backend',
-  'cluster/everything',
-];
+/** A scenario of each workload and backend. The soak tier runs all scenarios. */
+const QUICK =
+  /^(?:protocol|postgres\/|redis\/|cluster\/(?:partitioning|restarts|replacing|lifetimes|combining|\w+\/postgres|(?:locks|actors)\/faults)$)/;
 
 describe('a simulated cluster', () => {
   for (const scenario of SCENARIOS) {
     const seeds = Math.max(1, SEEDS / (scenario.oneIn ?? 1));
-    const skip = SLOW.includes(scenario.name) && unlessSoak;
+    const skip = !QUICK.test(scenario.name) && unlessSoak;
     it(`keeps every invariant in ${seeds} seeds of ${scenario.name}`, { skip }, async () => {
       assert.equal(await firstViolation(scenario, seeds), null);
     });

@@ -14,7 +14,7 @@ import { termToText } from '../../../runtime/codec/terms.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { VirtualEnv } from '../../runtime/dist/virtual-env.ts';
 import { eventually, withCluster, type InProcessCluster } from '../kit/in-process-cluster.ts';
-import { isSoak } from '../../kit/soak.ts';
+import { isSoak, unlessSoak } from '../../kit/soak.ts';
 import { assertResult } from '../../kit/results.ts';
 
 const MINE = { bucket: 'Mine' };
@@ -69,7 +69,7 @@ function takeFast(quorate: Quorate, key: string, b: Ballot): void {
 /** Each round creates and erases five thousand keys. */
 const ROUNDS = isSoak ? 6 : 2;
 
-test('thousands of erased keys leave no entry on any member', async () => {
+test('thousands of erased keys leave no entry on any member', { skip: unlessSoak }, async () => {
   await withCluster(async (cluster) => {
     const nodes = await startedMine(cluster);
     const [a] = nodes as [Quorate];

@@ -18,6 +18,7 @@ import {
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
+import { isSoak } from '../../kit/soak.ts';
 
 const MINE = { bucket: 'Mine', noQuorum: 'retry', timeoutMs: 60_000 } as const;
 /** A takeover that waits for this lease to expire is too slow for `TAKEOVER`. */
@@ -78,7 +79,10 @@ async function createApplications(
 const write = ({ node }: Application, value: number): Promise<unknown> => node.run(() => kv.set('key', value, MINE));
 const read = ({ node }: Application): Promise<unknown> => node.run(() => kv.get('key', MINE));
 
-for (const [label, threads] of Object.entries({ 'default threads': {}, 'threads: 0': { threads: 0 } })) {
+for (const [label, threads] of Object.entries({
+  'default threads': {},
+  ...(isSoak && { 'threads: 0': { threads: 0 } }),
+})) {
   test(`Bucket, PauseUntil and Cluster run under a supervisor of the application (${label})`, async (context) => {
     const [app] = (await createApplications(context, { count: 1, threads })) as [Application];
     await assert.rejects(app.node.run(Cluster.status), { code: 'no_cluster' });
@@ -173,7 +177,10 @@ async function assertOwner({ node }: Application, owner: Application): Promise<v
   });
 }
 
-for (const [label, threads] of Object.entries({ 'default threads': {}, 'threads: 0': { threads: 0 } })) {
+for (const [label, threads] of Object.entries({
+  'default threads': {},
+  ...(isSoak && { 'threads: 0': { threads: 0 } }),
+})) {
   test(`locks, leaders, singletons and global names move when an embedded tree stops (${label})`, async (context) => {
     const all = await createApplications(context, { count: 3, threads });
     const [n1, n2, n3] = all as [Application, Application, Application];

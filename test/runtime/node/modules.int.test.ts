@@ -108,16 +108,20 @@ test('resolveFrom sets where packages are looked up', async (t) => {
   assert.doesNotMatch(await run(t, directory, ['./main.js', 'esm-only/worker']), EVERYWHERE);
 });
 
-test('the error for a missing or failing module names that module, on every thread', async (t) => {
-  const directory = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("broken module")' });
-  const missing = await run(t, directory, ['./main.js', 'not-installed/worker']);
-  assert.equal((missing.match(/^module_not_found .*cannot find not-installed\/worker/gm) ?? []).length, 3, missing);
-  assert.match(missing, /^offload module_not_found offload: cannot find not-installed\/worker/m);
-  const bad = await run(t, directory, ['./main.js', `${directory}/bad.js`]);
-  assert.equal((bad.match(/^module_failed .*bad\.js: broken module/gm) ?? []).length, 3, bad);
-  const relative = await run(t, directory, ['./main.js', './bad.js'.replace('./', '../')]);
-  assert.equal((relative.match(/^badarg .*\.\.\/bad\.js/gm) ?? []).length, 3, relative);
-});
+test(
+  'the error for a missing or failing module names that module, on every thread',
+  { skip: unlessSoak },
+  async (t) => {
+    const directory = createApplication(t, { 'main.js': MAIN, 'bad.js': 'throw new Error("broken module")' });
+    const missing = await run(t, directory, ['./main.js', 'not-installed/worker']);
+    assert.equal((missing.match(/^module_not_found .*cannot find not-installed\/worker/gm) ?? []).length, 3, missing);
+    assert.match(missing, /^offload module_not_found offload: cannot find not-installed\/worker/m);
+    const bad = await run(t, directory, ['./main.js', `${directory}/bad.js`]);
+    assert.equal((bad.match(/^module_failed .*bad\.js: broken module/gm) ?? []).length, 3, bad);
+    const relative = await run(t, directory, ['./main.js', './bad.js'.replace('./', '../')]);
+    assert.equal((relative.match(/^badarg .*\.\.\/bad\.js/gm) ?? []).length, 3, relative);
+  },
+);
 
 /** A minimal TypeScript loader that is used like tsx, with `node --import`. It strips only the annotation `: any`. */
 const LOADER = {
@@ -176,7 +180,7 @@ test('preloaded modules run before any process on each worker thread, and a fail
   assert.match(await run(t, directory, ['./main.js', `${directory}/worker.js`, '{}', 'bad.js']), /module_failed/);
 });
 
-test('a node fails to start, with the cause, if one of its threads cannot start', async (t) => {
+test('a node fails to start, with the cause, if one of its threads cannot start', { skip: unlessSoak }, async (t) => {
   const directory = createApplication(t, {
     'throws.js': 'throw new Error("broken module")',
     'exits.js': 'process.exit(3)',

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../../kit/programs.ts';
+import { isSoak } from '../../../kit/soak.ts';
 import { describeContract, type WithStore } from '../contract.ts';
 import { openClient, type TestClient } from './kit.ts';
 
@@ -30,6 +31,6 @@ const skip = skipWithoutPostgres();
 if (skip === false) {
   const server = await PostgresServer.start(WHOLE_FILE);
   const pooler = await server.startPooler();
-  describeContract('Postgres', at(server.port));
+  if (isSoak) describeContract('Postgres', at(server.port));
   describeContract('Postgres through PgBouncer', at(pooler));
 } else test('Postgres', { skip });

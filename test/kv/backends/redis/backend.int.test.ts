@@ -17,6 +17,7 @@ import {
   type Client,
 } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { increment, keyOf } from '../contract/store.ts';
 
 const skip = skipWithoutRedis();
@@ -103,7 +104,7 @@ test('the ACL in the guide is enough, and passwords are neither stored nor repor
   assert.ok(stored.includes(servers[0]?.url ?? '') && !/p(%40|@)ss/.test(stored));
 });
 
-test('a start that cannot succeed is refused with the remedy', { skip }, async (t) => {
+test('a start that cannot succeed is refused with the remedy', { skip: unlessSoak || skip }, async (t) => {
   const servers = (await startServers(t)) as Three;
   const urls = urlsOf(servers);
   for (const admin of await Promise.all(servers.map((server) => server.connect())))
@@ -202,19 +203,23 @@ for (const [name, program, skipped] of [
   ['Redis', undefined, skip],
   ['Valkey', VALKEY, skipWithoutValkey()],
 ] as const) {
-  test(`an emptied ${name} server gets all data back, including large values`, { skip: skipped }, async (t) => {
-    const { servers, backend } = await startStore(t, program);
-    const values = Array.from({ length: 1500 }, (_, i) => String(i).repeat(i < 6 ? 600_000 : 1));
-    await Promise.all(values.map((value, i) => backend.change(keyOf(`many${i}`), () => value, LONG_TIMEOUT)));
-    // In the end, every server has only what was copied to it.
-    for (const [i, server] of servers.entries()) {
-      const admin = await server.connect();
-      await admin.flushAll();
-      await untilVoting(admin, i + 2);
-    }
-    assert.equal(await countKeys(backend), values.length + 1);
-    assert.equal(await valueOf(backend, 'many5'), values[5]);
-  });
+  test(
+    `an emptied ${name} server gets all data back, including large values`,
+    { skip: unlessSoak || skipped },
+    async (t) => {
+      const { servers, backend } = await startStore(t, program);
+      const values = Array.from({ length: 1500 }, (_, i) => String(i).repeat(i < 6 ? 600_000 : 1));
+      await Promise.all(values.map((value, i) => backend.change(keyOf(`many${i}`), () => value, LONG_TIMEOUT)));
+      // In the end, every server has only what was copied to it.
+      for (const [i, server] of servers.entries()) {
+        const admin = await server.connect();
+        await admin.flushAll();
+        await untilVoting(admin, i + 2);
+      }
+      assert.equal(await countKeys(backend), values.length + 1);
+      assert.equal(await valueOf(backend, 'many5'), values[5]);
+    },
+  );
 }
 
 test('the store stops when most servers are emptied, and restarts empty when all are', { skip }, async (t) => {
@@ -272,7 +277,7 @@ test('tombstones and unused promises are purged from all servers', { skip }, asy
   }
 });
 
-test('servers are added and removed under load, and the count is exact', { skip }, async (t) => {
+test('servers are added and removed under load, and the count is exact', { skip: unlessSoak || skip }, async (t) => {
   const { servers, backend } = await startStore(t);
   const [fourth, fifth] = (await startServers(t, 2)) as Three;
   const other = (await openInstance(t, urlsOf(servers), { client: 'ioredis' })).backend;

@@ -5,6 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { openInstance, skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
 import type { Instance, RedisServerProgram } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { keyOf } from '../contract/store.ts';
 
 const skip = skipWithoutRedis();
@@ -119,23 +120,27 @@ test('a running server that is given old data is replaced', { skip }, async (t) 
   assert.deepEqual([await read(running), running.reported.dataLosses], ['new', 0]);
 });
 
-test('copies of the servers do not lead to the originals, but other names for them do', { skip }, async (t) => {
-  // Each start of a server adds a listener.
-  setMaxListeners(20, t.signal);
-  const { servers, running } = await startStore(t);
-  const copies = await startServers(t);
-  await restart(
-    copies,
-    servers.map((server, i) => server.backUp(copies[i])),
-  );
-  const staging = await openInstance(t, urlsOf(copies));
-  await assert.rejects(
-    staging.backend.change(keyOf('key'), () => 'staging', { timeoutMs: 100 }),
-    { code: 'no_quorum', message: /copy of the store/ },
-  );
+test(
+  'copies of the servers do not lead to the originals, but other names for them do',
+  { skip: unlessSoak || skip },
+  async (t) => {
+    // Each start of a server adds a listener.
+    setMaxListeners(20, t.signal);
+    const { servers, running } = await startStore(t);
+    const copies = await startServers(t);
+    await restart(
+      copies,
+      servers.map((server, i) => server.backUp(copies[i])),
+    );
+    const staging = await openInstance(t, urlsOf(copies));
+    await assert.rejects(
+      staging.backend.change(keyOf('key'), () => 'staging', { timeoutMs: 100 }),
+      { code: 'no_quorum', message: /copy of the store/ },
+    );
 
-  running.backend.close();
-  await restart(servers, []);
-  const aliases = urlsOf(servers).map((url) => url.replace('127.0.0.1', 'localhost'));
-  assert.equal(await read(await openInstance(t, aliases)), 'old');
-});
+    running.backend.close();
+    await restart(servers, []);
+    const aliases = urlsOf(servers).map((url) => url.replace('127.0.0.1', 'localhost'));
+    assert.equal(await read(await openInstance(t, aliases)), 'old');
+  },
+);

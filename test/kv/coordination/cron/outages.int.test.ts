@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { cron, withLock, type ScheduledRun } from '../../../../kv/index.ts';
 import { runWithLocks } from '../../../../kv/coordination/locks/with-lock.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
-import { times } from '../../../kit/soak.ts';
+import { times, unlessSoak } from '../../../kit/soak.ts';
 import { logged } from './logged.ts';
 
 const EVERY_MS = 2000;
@@ -16,7 +16,7 @@ function assertNoGaps(ticks: readonly number[]): void {
   assert.deepEqual(new Set(gaps), new Set([EVERY_MS]));
 }
 
-test('a rolling restart at the worst moments loses no tick and runs none twice', () => {
+test('a rolling restart at the worst moments loses no tick and runs none twice', { skip: unlessSoak }, () => {
   const ran = new Map(NAMES.map((name) => [name, [] as number[]]));
   const program = (): void => {
     for (const [name, ticks] of ran)
@@ -70,7 +70,7 @@ test('a tick whose node is lost before the job starts runs on another node', () 
     assert.deepEqual(ran, [taken]);
   }));
 
-test('an outage loses no tick, regardless of when it begins', () =>
+test('an outage loses no tick, regardless of when it begins', { skip: unlessSoak }, () =>
   simulate({ nodes: 3, latencyMs: [2, 10], seed: 1, seeds: times(4) }, async (cluster) => {
     const ticks: number[] = [];
     await cluster
@@ -85,7 +85,8 @@ test('an outage loses no tick, regardless of when it begins', () =>
     }
     assert.ok(ticks.length > 200);
     for (const [i, ms] of ticks.slice(1).entries()) assert.equal(ms - (ticks[i] as number), EVERY_MS, `tick ${i}`);
-  }));
+  }),
+);
 
 test('runs that a node starts after a brief disconnection run again when it dies', () =>
   simulate({ nodes: 3 }, async (cluster) => {

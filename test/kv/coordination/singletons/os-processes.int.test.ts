@@ -83,27 +83,31 @@ test('after SIGTERM a standby runs the singleton', async (t) => {
 });
 
 for (const hasStandbys of [true, false]) {
-  test(`calls reach a new instance after a pause and a kill, ${hasStandbys ? 'with' : 'without'} standbys`, async (t) => {
-    const programs = await Programs.start(t, hasStandbys, { leaseMs: 3000 });
-    const [, first] = await programs.add();
-    await programs.at(first).freeze();
-    await programs.untilCallsSucceed(first);
-    const [count, second] = await programs.add(first);
-    assert.equal(count, 2);
-    assert.notEqual(second, first);
-    programs.at(first).signal('SIGCONT');
-    await until(async () => (await programs.at(first).ask('running')) === 0);
-    await programs.assertRunsOnlyOn(second);
+  test(
+    `calls reach a new instance after a pause and a kill, ${hasStandbys ? 'with' : 'without'} standbys`,
+    { skip: unlessSoak },
+    async (t) => {
+      const programs = await Programs.start(t, hasStandbys, { leaseMs: 3000 });
+      const [, first] = await programs.add();
+      await programs.at(first).freeze();
+      await programs.untilCallsSucceed(first);
+      const [count, second] = await programs.add(first);
+      assert.equal(count, 2);
+      assert.notEqual(second, first);
+      programs.at(first).signal('SIGCONT');
+      await until(async () => (await programs.at(first).ask('running')) === 0);
+      await programs.assertRunsOnlyOn(second);
 
-    await programs.untilCallsSucceed(second);
-    await programs.at(second).kill();
-    await programs.untilCallsSucceed(second);
-    const [again, third] = await programs.add(second);
-    assert.equal(again, 2);
-    assert.notEqual(third, second);
-    await programs.startNode(second);
-    await programs.assertRunsOnlyOn(third);
-  });
+      await programs.untilCallsSucceed(second);
+      await programs.at(second).kill();
+      await programs.untilCallsSucceed(second);
+      const [again, third] = await programs.add(second);
+      assert.equal(again, 2);
+      assert.notEqual(third, second);
+      await programs.startNode(second);
+      await programs.assertRunsOnlyOn(third);
+    },
+  );
 }
 
 test(

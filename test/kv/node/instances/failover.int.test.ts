@@ -11,6 +11,7 @@ import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgre
 import { WHOLE_FILE } from '../../../kit/programs.ts';
 import { openInstance, skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { hold, startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres();
@@ -124,7 +125,7 @@ for (const own of [{}, { cookie: 'the-cookie-of-the-application' }]) {
 
 test(
   'an instance on a copy of the keys in Redis leaves the original alone',
-  { skip: skipWithoutRedis() },
+  { skip: unlessSoak || skipWithoutRedis() },
   async (t) => {
     const redis = urlsOf(await startServers(t));
     await assertApart(t, { redis, namespace: 'original' }, async () => {

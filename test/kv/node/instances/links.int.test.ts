@@ -9,6 +9,7 @@ import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
 import { startHolder } from '../../kit/holder.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 import { startInstances, type Instance } from './store.ts';
 
 const skip = skipWithoutPostgres() || skipWithoutNamespaces();
@@ -31,22 +32,26 @@ async function startTwo(t: TestContext, more: Readonly<Record<string, string>>):
   return [journal, first, start(2)];
 }
 
-test('without listen, an instance on another machine calls the singleton through the relay', { skip }, async (t) => {
-  const [journal, first, second] = await startTwo(t, {});
-  await journal.untilWorking([first.child.pid, second.child.pid]);
-  assert.deepEqual(new Set(journal.entries('answer').map(({ value }) => value)), new Set([first.child.pid]));
-  assert.deepEqual(journal.entries('error'), []);
-  for (const { value } of journal.entries('ready')) assert.match(String(value), /@127\.0\.0\.1$/);
+test(
+  'without listen, an instance on another machine calls the singleton through the relay',
+  { skip: unlessSoak || skip },
+  async (t) => {
+    const [journal, first, second] = await startTwo(t, {});
+    await journal.untilWorking([first.child.pid, second.child.pid]);
+    assert.deepEqual(new Set(journal.entries('answer').map(({ value }) => value)), new Set([first.child.pid]));
+    assert.deepEqual(journal.entries('error'), []);
+    for (const { value } of journal.entries('ready')) assert.match(String(value), /@127\.0\.0\.1$/);
 
-  // The namespaces share their OS process IDs, as two machines may appear to. Without a direct link between the nodes,
-  // a missing OS process therefore does not prove that the holder is dead.
-  const killedMs = Date.now();
-  first.kill();
-  await journal.untilWorking([second.child.pid]);
-  const takeover = journal.entries('answer').find(({ value }) => value === second.child.pid);
-  assert.ok((takeover?.atMs ?? 0) - killedMs > 5000, 'the singleton must wait for the lease');
-  journal.assertCorrect(1);
-});
+    // The namespaces share their OS process IDs, as two machines may appear to. Without a direct link between the nodes,
+    // a missing OS process therefore does not prove that the holder is dead.
+    const killedMs = Date.now();
+    first.kill();
+    await journal.untilWorking([second.child.pid]);
+    const takeover = journal.entries('answer').find(({ value }) => value === second.child.pid);
+    assert.ok((takeover?.atMs ?? 0) - killedMs > 5000, 'the singleton must wait for the lease');
+    journal.assertCorrect(1);
+  },
+);
 
 test(
   'a killed holder with an explicit name keeps its lock until its lease expires',

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kv, PaxosKV, withLock } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
+import { isSoak } from '../../../kit/soak.ts';
 
 /** Starts a watch on n3. Returns an array that collects its values, and the kinds of its other events. */
 async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readonly unknown[]> {
@@ -28,12 +29,12 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
       assert.deepEqual(events, [1]);
     }));
 
-  for (const writers of [1, 2])
+  for (const writers of isSoak ? [1, 2] : [2])
     test(`continuous writes by ${writers} of the nodes cause no gap in a watch of ${JSON.stringify(what)}`, () =>
       simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
         const events = await watchOnThird(cluster, what);
         const count = async (): Promise<void> => {
-          for (let i = 0; i < 2000; i++) await kv.set('apples', i);
+          for (let i = 0; i < (isSoak ? 2000 : 300); i++) await kv.set('apples', i);
         };
         await Promise.all(cluster.nodes.slice(0, writers).map((node) => node.run(count)));
         await cluster.advance(1000);

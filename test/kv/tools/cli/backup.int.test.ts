@@ -160,10 +160,13 @@ test('a backup has the keys of a bucket that no node runs, unless that bucket is
   assert.deepEqual([saved, stoppedBuckets], [0, ['Orders']]);
 });
 
-test('a backup during writes contains every write that was acknowledged before it began', async (context) => {
-  const [source, target] = await Promise.all([startCluster(context, 3), startCluster(context)]);
-  const file = join(source.machine.directory, 'backup');
-  await source.run(`
+test(
+  'a backup during writes contains every write that was acknowledged before it began',
+  { skip: unlessSoak },
+  async (context) => {
+    const [source, target] = await Promise.all([startCluster(context, 3), startCluster(context)]);
+    const file = join(source.machine.directory, 'backup');
+    await source.run(`
     await Promise.all(Array.from({ length: 3000 }, (_, i) => put(i, i)));
     globalThis.counts = Array(8).fill(0);
     globalThis.isWriting = true;
@@ -174,24 +177,25 @@ test('a backup during writes contains every write that was acknowledged before i
       }
     });
     while (counts.includes(0)) await kv.get('count0');`);
-  const before = (await source.run('return counts')) as number[];
-  await succeed(source, 'backup', file);
-  const after = (await source.run('isWriting = false; await Promise.all(writers); return counts')) as number[];
-  await succeed(target, 'restore', file);
-  const countKeys = `return (await Promise.all(Array.from({ length: 3000 }, (_, i) => kv.get(i)))).filter((n, i) => n === i).length`;
-  assert.equal(await target.run(countKeys), 3000);
-  for (const [i, least] of before.entries()) {
-    const [count, latest, hasHistory] = (await target.run(`
+    const before = (await source.run('return counts')) as number[];
+    await succeed(source, 'backup', file);
+    const after = (await source.run('isWriting = false; await Promise.all(writers); return counts')) as number[];
+    await succeed(target, 'restore', file);
+    const countKeys = `return (await Promise.all(Array.from({ length: 3000 }, (_, i) => kv.get(i)))).filter((n, i) => n === i).length`;
+    assert.equal(await target.run(countKeys), 3000);
+    for (const [i, least] of before.entries()) {
+      const [count, latest, hasHistory] = (await target.run(`
       const ver = (await Versions.latest(${i}))?.ver ?? 0;
       const history = await Promise.all(Array.from({ length: ver }, (_, n) => Versions.get(${i}, n + 1)));
       return [await kv.get('count${i}'), ver, !history.includes(null)];`)) as [number, number, boolean];
-    const most = after[i] ?? 0;
-    assert.ok(least < most, 'the writer ran during the backup');
-    for (const value of [count, latest])
-      assert.ok(least <= value && value <= most, `${value} is not between ${least} and ${most}`);
-    assert.ok(hasHistory);
-  }
-});
+      const most = after[i] ?? 0;
+      assert.ok(least < most, 'the writer ran during the backup');
+      for (const value of [count, latest])
+        assert.ok(least <= value && value <= most, `${value} is not between ${least} and ${most}`);
+      assert.ok(hasHistory);
+    }
+  },
+);
 
 test(
   'an interrupted restore can be run again, and an interrupted backup leaves the earlier file',

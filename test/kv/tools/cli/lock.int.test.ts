@@ -139,24 +139,28 @@ test('the port of one member is not used for the other members on its host', { s
   assert.equal(status, 0, stderr);
 });
 
-test('--release stops the command with SIGTERM and then SIGKILL before the next command starts', async () => {
-  const first = lockShell(shared, `trap 'echo asked' TERM; echo "child $$"; while :; do sleep 0.01; done`);
-  const [, child] = await first.until(/child (\d+)/);
-  const second = lockShell(shared, `kill -0 ${child} || echo alone`);
-  const release = ['locks', '--release', 'job'];
-  const once = await shared.run(release);
-  assert.equal(once.status, EXIT_CODES.refused.code);
-  assert.match(once.stderr, /--force/);
-  const twice = await shared.run([...release, '--force']);
-  assert.equal(twice.status, 0, twice.stderr);
-  await second.until(/alone/);
-  const { status, stdout, stderr } = await first.ended;
-  assert.equal(status, 128 + 9);
-  assert.match(stdout, /asked/);
-  assert.match(stderr, /lock job was lost/);
-  await second.ended;
-  assert.equal((await shared.run([...release, '--force'])).status, EXIT_CODES.refused.code);
-});
+test(
+  '--release stops the command with SIGTERM and then SIGKILL before the next command starts',
+  { skip: unlessSoak },
+  async () => {
+    const first = lockShell(shared, `trap 'echo asked' TERM; echo "child $$"; while :; do sleep 0.01; done`);
+    const [, child] = await first.until(/child (\d+)/);
+    const second = lockShell(shared, `kill -0 ${child} || echo alone`);
+    const release = ['locks', '--release', 'job'];
+    const once = await shared.run(release);
+    assert.equal(once.status, EXIT_CODES.refused.code);
+    assert.match(once.stderr, /--force/);
+    const twice = await shared.run([...release, '--force']);
+    assert.equal(twice.status, 0, twice.stderr);
+    await second.until(/alone/);
+    const { status, stdout, stderr } = await first.ended;
+    assert.equal(status, 128 + 9);
+    assert.match(stdout, /asked/);
+    assert.match(stderr, /lock job was lost/);
+    await second.ended;
+    assert.equal((await shared.run([...release, '--force'])).status, EXIT_CODES.refused.code);
+  },
+);
 
 test('singletons are listed separately from locks, and can be released', { skip: unlessSoak }, async (context) => {
   const machine = await Machine.create(context);

@@ -83,53 +83,60 @@ test('long keys are listed in a few bytes each', () =>
     assert.match(await (await fetch(`${url}data/key?id=${shown[0]?.id}`)).text(), /more than 4096 bytes/);
   }));
 
-test('the dashboard lists keys with their lifetimes and replicas, locks, elections and schedules', () =>
-  withDashboard(async ([first], ask) => {
-    const { node } = first as Quorate;
-    await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
-    for (let i = 0; i < 210; i++) await node.run(() => PaxosKV.put(`other ${i}`, i));
-    const found = await ask<KeysResponse>('keys?find=BASKET');
-    assert.deepEqual([found.next, found.shown.map(({ name }) => name)], [null, ['["basket", 7]']]);
-    const pages = [await ask<KeysResponse>('keys')];
-    for (let next; (next = pages.at(-1)?.next);) pages.push(await ask<KeysResponse>(`keys?cursor=${next}`));
-    assert.deepEqual(
-      pages.map(({ shown }) => shown.length),
-      [100, 100, 11],
-    );
-    const key = await ask<KeyResponse>(`key?id=${found.shown[0]?.id}`);
-    assert.deepEqual([key.value?.fullText, key.until], ['{\n  apples: 2\n}', [{ kind: 'node', what: 'n1@127.0.0.1' }]]);
-    assert.ok(
-      key.members.length === 3 && key.members.every(({ state }) => state === 'committed' || state === 'accepted'),
-    );
+test(
+  'the dashboard lists keys with their lifetimes and replicas, locks, elections and schedules',
+  { skip: unlessSoak },
+  () =>
+    withDashboard(async ([first], ask) => {
+      const { node } = first as Quorate;
+      await node.run(() => PaxosKV.put(['basket', 7], { apples: 2 }, { node: 'n1@127.0.0.1' }));
+      for (let i = 0; i < 210; i++) await node.run(() => PaxosKV.put(`other ${i}`, i));
+      const found = await ask<KeysResponse>('keys?find=BASKET');
+      assert.deepEqual([found.next, found.shown.map(({ name }) => name)], [null, ['["basket", 7]']]);
+      const pages = [await ask<KeysResponse>('keys')];
+      for (let next; (next = pages.at(-1)?.next);) pages.push(await ask<KeysResponse>(`keys?cursor=${next}`));
+      assert.deepEqual(
+        pages.map(({ shown }) => shown.length),
+        [100, 100, 11],
+      );
+      const key = await ask<KeyResponse>(`key?id=${found.shown[0]?.id}`);
+      assert.deepEqual(
+        [key.value?.fullText, key.until],
+        ['{\n  apples: 2\n}', [{ kind: 'node', what: 'n1@127.0.0.1' }]],
+      );
+      assert.ok(
+        key.members.length === 3 && key.members.every(({ state }) => state === 'committed' || state === 'accepted'),
+      );
 
-    let release: () => void = () => undefined;
-    const held = node.run(() => withLock('invoices', () => new Promise<void>((resolve) => (release = resolve))));
-    const next = node.run(() => withLock('invoices', () => undefined));
-    for (const one of [held, next]) one.catch(() => undefined);
-    node.spawn(async (self) => {
-      await leader.campaign('dispatcher', { url: 'http://a' });
-      await self.receive();
-    });
-    await node.run(() => void cron('report', '0 6 * * *', () => undefined));
-    let work: CoordinationResponse | null = null;
-    await eventually(async () => {
-      work = await ask<CoordinationResponse>('work');
-      return work.waiting === 1 && work.schedules.total === 1 && work.leaders.shown[0]?.value != null;
-    });
-    const { locks, leaders, schedules } = work as unknown as CoordinationResponse;
-    assert.deepEqual(
-      [locks.shown[0]?.name, locks.shown[0]?.holders[0]?.node, locks.shown[0]?.waiting],
-      ['invoices', 'n1@127.0.0.1', 1],
-    );
-    assert.ok(Number.isSafeInteger(locks.shown[0]?.holders[0]?.token));
-    assert.deepEqual(
-      [locks.total, leaders.shown[0]?.name, leaders.shown[0]?.value],
-      [1, 'dispatcher', '{ url: "http://a" }'],
-    );
-    assert.deepEqual([schedules.shown[0]?.name, schedules.shown[0]?.when], ['report', '0 6 * * *']);
-    release();
-    await Promise.all([held, next]);
-  }));
+      let release: () => void = () => undefined;
+      const held = node.run(() => withLock('invoices', () => new Promise<void>((resolve) => (release = resolve))));
+      const next = node.run(() => withLock('invoices', () => undefined));
+      for (const one of [held, next]) one.catch(() => undefined);
+      node.spawn(async (self) => {
+        await leader.campaign('dispatcher', { url: 'http://a' });
+        await self.receive();
+      });
+      await node.run(() => void cron('report', '0 6 * * *', () => undefined));
+      let work: CoordinationResponse | null = null;
+      await eventually(async () => {
+        work = await ask<CoordinationResponse>('work');
+        return work.waiting === 1 && work.schedules.total === 1 && work.leaders.shown[0]?.value != null;
+      });
+      const { locks, leaders, schedules } = work as unknown as CoordinationResponse;
+      assert.deepEqual(
+        [locks.shown[0]?.name, locks.shown[0]?.holders[0]?.node, locks.shown[0]?.waiting],
+        ['invoices', 'n1@127.0.0.1', 1],
+      );
+      assert.ok(Number.isSafeInteger(locks.shown[0]?.holders[0]?.token));
+      assert.deepEqual(
+        [locks.total, leaders.shown[0]?.name, leaders.shown[0]?.value],
+        [1, 'dispatcher', '{ url: "http://a" }'],
+      );
+      assert.deepEqual([schedules.shown[0]?.name, schedules.shown[0]?.when], ['report', '0 6 * * *']);
+      release();
+      await Promise.all([held, next]);
+    }),
+);
 
 class Mailer extends GenServer<string, never, string> {
   override init = () => Next.ok('an idle mailer');

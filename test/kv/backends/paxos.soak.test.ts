@@ -5,7 +5,6 @@ import { LOCK_BUCKET } from '../../../kv/coordination/lock-server/messages.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { withWorld } from '../kit/lease-world.ts';
-import { isSoak } from '../../kit/soak.ts';
 import { describeContract, type WithStore } from './contract.ts';
 
 function onNodes([a, b, c]: [number, number, number], connect: (at: Scheduler) => Registers): WithStore {
@@ -29,6 +28,6 @@ function onNodes([a, b, c]: [number, number, number], connect: (at: Scheduler) =
 
 const direct = (at: Scheduler): Registers => new PaxosRegisters(at, LOCK_BUCKET);
 
-if (isSoak) describeContract('PaxosRegisters on a voter', onNodes([1, 2, 3], direct));
-if (isSoak) describeContract('PaxosRegisters on a non-voting node', onNodes([4, 1, 2], direct));
+describeContract('PaxosRegisters on a voter', onNodes([1, 2, 3], direct));
+describeContract('PaxosRegisters on a non-voting node', onNodes([4, 1, 2], direct));
 describeContract('the registers behind the lock server', onNodes([1, 4, 2], registersAt));

@@ -12,7 +12,6 @@ import { temporaryDirectory } from '../../../kit/directories.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 import { NodeProgram } from '../../kit/cluster-program.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
 import { isWide, VIEWS, watch } from './kit.ts';
@@ -222,17 +221,14 @@ interface Mode {
   readonly header: string;
   /** Prepares the mode, and returns the options of three instances. */
   readonly options: (t: TestContext, directory: string) => Promise<readonly object[]>;
-  /** The default is all checks. */
+  /** Redis mode differs from Postgres mode only below the dashboard. */
   readonly checks?: readonly string[];
 }
 
 const thrice = (options: object): object[] => [options, options, options];
 
 const MODES: Readonly<Record<string, Mode>> = {
-  local: {
-    header: 'local store available',
-    options: async (_t, dataDir) => thrice({ local: true, dataDir }),
-  },
+  local: { header: 'local store available', options: async (_t, dataDir) => thrice({ local: true, dataDir }) },
   Paxos: {
     header: 'quorum, 3 of 3',
     async options(_t, directory) {
@@ -249,7 +245,6 @@ const MODES: Readonly<Record<string, Mode>> = {
     skip: skipWithoutRedis(),
     header: 'Redis available',
     options: async (t) => thrice({ redis: urlsOf(await startServers(t)) }),
-    // Redis mode differs from Postgres mode only below the dashboard.
     checks: Object.keys(CHECKS).slice(0, 1),
   },
 };
@@ -257,7 +252,7 @@ const MODES: Readonly<Record<string, Mode>> = {
 for (const [name, mode] of Object.entries(MODES))
   test(
     `an operator handles an incident in ${name} mode`,
-    { skip: (name !== 'Postgres' && unlessSoak) || skipWithoutChromium() || (mode.skip ?? false) },
+    { skip: skipWithoutChromium() || (mode.skip ?? false) },
     async (t) => {
       const nodes: Shop[] = [];
       t.after(() => Promise.all(nodes.map((node) => node.kill())));

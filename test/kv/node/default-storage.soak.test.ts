@@ -7,7 +7,6 @@ import { Link } from '../../faults/link.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { ClusterProgram, type NodeProgram } from '../kit/cluster-program.ts';
-import { unlessSoak } from '../../kit/soak.ts';
 
 const READY_MS = 100_000;
 const KEYS = 100;
@@ -45,7 +44,7 @@ async function withBreakableLink(t: TestContext, cluster: ClusterProgram) {
   return { start, links };
 }
 
-test('a restart of a majority after conflicting puts loses and changes nothing', { skip: unlessSoak }, async (t) => {
+test('a restart of a majority after conflicting puts loses and changes nothing', async (t) => {
   const { start, links } = await withBreakableLink(t, await createCluster(t));
   const [n1, n2, n3] = await whenReady<Three>([1, 2, 3].map(start));
   const untilN1Sees = (count: number) => until(async () => (await n1.status()).connected === count);
@@ -74,36 +73,32 @@ test('after all nodes were stopped one by one, a majority restarts the cluster w
   assert.deepEqual(await n1.ask('missing', 'k', KEYS), NONE_MISSING);
 });
 
-test(
-  'the store blocks while a majority lacks its buckets directory, and has all keys when it is back',
-  { skip: unlessSoak },
-  async (t) => {
-    const cluster = await createCluster(t);
-    const [n1, n2, n3] = await startAll(cluster);
-    await n3.stop();
-    await n1.ask('load', 'k', KEYS, 10);
-    await Promise.all([n1.stop(), n2.stop()]);
-    const bucketsOf = (number: number): string => join(cluster.directory, `${number}`, 'buckets');
-    const volumeOf = (number: number): string => join(cluster.directory, `volume-${number}`);
-    for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
-    // A missed mount leaves the mount point, which may contain a placeholder.
-    mkdirSync(join(bucketsOf(2), '.keep'), { recursive: true });
-    const [, , behind] = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
-    const isNamed = async (number: number): Promise<boolean> =>
-      (await behind.status()).conditions.some(
-        (condition) => condition.code === 'data_damaged' && condition.detail.includes(bucketsOf(number)),
-      );
-    await until(async () => (await isNamed(1)) && isNamed(2));
-    for (const answer of [await behind.ask('get', 'k0'), await behind.ask('put', 'k0', 'other')])
-      assert.equal((answer as { error: unknown }).error, 'no_quorum');
-    assert.deepEqual(readdirSync(bucketsOf(2)), ['.keep']);
+test('the store blocks while a majority lacks its buckets directory, and has all keys when it is back', async (t) => {
+  const cluster = await createCluster(t);
+  const [n1, n2, n3] = await startAll(cluster);
+  await n3.stop();
+  await n1.ask('load', 'k', KEYS, 10);
+  await Promise.all([n1.stop(), n2.stop()]);
+  const bucketsOf = (number: number): string => join(cluster.directory, `${number}`, 'buckets');
+  const volumeOf = (number: number): string => join(cluster.directory, `volume-${number}`);
+  for (const number of [1, 2]) renameSync(bucketsOf(number), volumeOf(number));
+  // A missed mount leaves the mount point, which may contain a placeholder.
+  mkdirSync(join(bucketsOf(2), '.keep'), { recursive: true });
+  const [, , behind] = await Promise.all([cluster.start(1), cluster.start(2), cluster.start(3)]);
+  const isNamed = async (number: number): Promise<boolean> =>
+    (await behind.status()).conditions.some(
+      (condition) => condition.code === 'data_damaged' && condition.detail.includes(bucketsOf(number)),
+    );
+  await until(async () => (await isNamed(1)) && isNamed(2));
+  for (const answer of [await behind.ask('get', 'k0'), await behind.ask('put', 'k0', 'other')])
+    assert.equal((answer as { error: unknown }).error, 'no_quorum');
+  assert.deepEqual(readdirSync(bucketsOf(2)), ['.keep']);
 
-    rmSync(bucketsOf(2), { recursive: true });
-    for (const number of [1, 2]) renameSync(volumeOf(number), bucketsOf(number));
-    await behind.ask('wholeReady', READY_MS);
-    assert.deepEqual(await behind.ask('missing', 'k', KEYS), NONE_MISSING);
-  },
-);
+  rmSync(bucketsOf(2), { recursive: true });
+  for (const number of [1, 2]) renameSync(volumeOf(number), bucketsOf(number));
+  await behind.ask('wholeReady', READY_MS);
+  assert.deepEqual(await behind.ask('missing', 'k', KEYS), NONE_MISSING);
+});
 
 test('a single node that has lost its buckets directory copies the keys again', async (t) => {
   const cluster = await createCluster(t);

@@ -68,19 +68,15 @@ test('a graceful shutdown does not release the lock of a holder whose thread is 
   assert.ok((status?.holders[0]?.sinceMs ?? 0) >= unblockedAtMs);
 });
 
-test(
-  'a lock is kept under a flood of writes and lock requests on real threads',
-  { skip: unlessSoak },
-  async (context) => {
-    const [n1] = (await startNodes(context, {})) as [Quorate];
-    const untilMs = performance.now() + 7000;
-    const flood = async (_: unknown, i: number): Promise<void> => {
-      while (performance.now() < untilMs)
-        await (i % 2 === 0 ? kv.set(i, 'x'.repeat(1000), { timeoutMs: 120_000 }) : withLock(i, () => undefined));
-    };
-    await n1.node.run(() => withLock('key', () => Promise.all(Array.from({ length: 6000 }, flood))));
-  },
-);
+test('a lock is kept under a flood of writes and lock requests on real threads', async (context) => {
+  const [n1] = (await startNodes(context, {})) as [Quorate];
+  const untilMs = performance.now() + 7000;
+  const flood = async (_: unknown, i: number): Promise<void> => {
+    while (performance.now() < untilMs)
+      await (i % 2 === 0 ? kv.set(i, 'x'.repeat(1000), { timeoutMs: 120_000 }) : withLock(i, () => undefined));
+  };
+  await n1.node.run(() => withLock('key', () => Promise.all(Array.from({ length: 6000 }, flood))));
+});
 
 test('a node acquires, keeps and releases 100,000 locks on real threads', { skip: unlessSoak }, async (context) => {
   const [n1] = (await startNodes(context, {})) as [Quorate];

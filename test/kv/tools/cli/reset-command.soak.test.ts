@@ -7,7 +7,6 @@ import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { nodeDirectory } from '../../../../kv/tools/cli/local-directories.ts';
 import { inspectDataDirectory } from '../../../../kv/storage/data-directory.ts';
 import { COMMAND } from '../../../kit/package.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 import { Machine } from './machine.ts';
 
 const defaultDirectory = ({ directory }: Machine): string => join(directory, 'state', 'quorate');
@@ -20,7 +19,7 @@ async function runUnjoined(machine: Machine, number: number, ...more: string[]):
   assert.equal(status, 0, stderr);
 }
 
-test('reset deletes nothing while one of the selected nodes runs', { skip: unlessSoak }, async (context) => {
+test('reset deletes nothing while one of the selected nodes runs', async (context) => {
   const machine = await Machine.create(context);
   const { directory } = machine;
   const reset = ['reset', '--data-dir', directory];

@@ -7,7 +7,6 @@ import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.t
 import type { Pid } from '../../../../runtime/index.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../../supervisors/index.ts';
 import { recordLog, sleep, Where } from './kit.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 
 /** The time after which a node that has joined has received the first singletons. */
 const SETTLED_MS = 45_000;
@@ -53,28 +52,24 @@ async function withoutN3<T>(cluster: TestCluster, start: () => Promise<T>): Prom
   return result;
 }
 
-test(
-  'after a rolling restart, singletons are spread again, no call fails, and then nothing moves',
-  { skip: unlessSoak },
-  () =>
-    simulate({}, async (cluster) => {
-      await callAll(cluster, 24);
-      for (const node of cluster.nodes) {
-        await cluster.stop(node);
-        if (node !== cluster.nodes[0]) await callAll(cluster, 24);
-        await cluster.restart(node);
-      }
-      const before = await callAll(cluster, 24);
-      assert.equal(countsOf(before)[2], 0);
-      await cluster.advance(29_000);
-      for (const endMs = cluster.now.getTime() + 12_000; cluster.now.getTime() < endMs;) await callAll(cluster, 24);
-      const after = await callAll(cluster, 24);
-      assert.ok(Math.min(...countsOf(after)) >= 6, String(countsOf(after)));
-      assert.ok(countMoved(before, after) <= 12);
-      await cluster.advance(SETTLED_MS);
-      assert.equal(countMoved(after, await callAll(cluster, 24)), 0);
-    }),
-);
+test('after a rolling restart, singletons are spread again, no call fails, and then nothing moves', () =>
+  simulate({}, async (cluster) => {
+    await callAll(cluster, 24);
+    for (const node of cluster.nodes) {
+      await cluster.stop(node);
+      if (node !== cluster.nodes[0]) await callAll(cluster, 24);
+      await cluster.restart(node);
+    }
+    const before = await callAll(cluster, 24);
+    assert.equal(countsOf(before)[2], 0);
+    await cluster.advance(29_000);
+    for (const endMs = cluster.now.getTime() + 12_000; cluster.now.getTime() < endMs;) await callAll(cluster, 24);
+    const after = await callAll(cluster, 24);
+    assert.ok(Math.min(...countsOf(after)) >= 6, String(countsOf(after)));
+    assert.ok(countMoved(before, after) <= 12);
+    await cluster.advance(SETTLED_MS);
+    assert.equal(countMoved(after, await callAll(cluster, 24)), 0);
+  }));
 
 test('a node receives nothing during its first 30 s, and then at most 25 singletons per node and round', () =>
   simulate({}, async (cluster) => {
@@ -90,7 +85,7 @@ test('a node receives nothing during its first 30 s, and then at most 25 singlet
     assert.ok(countStopped() >= 70 && countStopped() <= 80, String(countStopped()));
   }));
 
-test('an imbalance in a stable cluster moves nothing', { skip: unlessSoak }, () =>
+test('an imbalance in a stable cluster moves nothing', () =>
   simulate({}, async (cluster) => {
     // A node counts as new until its first offer, and this placement asks all nodes.
     await cluster.nodes[0].run(() => Paxtor.whereis(Paxtor.name('first', Where, { placement: 'hash' })));
@@ -100,8 +95,7 @@ test('an imbalance in a stable cluster moves nothing', { skip: unlessSoak }, () 
     await cluster.advance(SETTLED_MS);
     const after = await callAll(cluster, 24);
     assert.equal(countMoved(before, after), countsOf(before)[2]);
-  }),
-);
+  }));
 
 for (const [what, options] of Object.entries<SingletonOptions>({
   'the default options': {},
@@ -110,15 +104,14 @@ for (const [what, options] of Object.entries<SingletonOptions>({
   'a placement function': { placement: () => 'n2@127.0.0.1' },
   'eager: true': { eager: true },
 }))
-  test(`singletons with ${what} are not rebalanced`, { skip: unlessSoak }, () =>
+  test(`singletons with ${what} are not rebalanced`, () =>
     simulate({}, async (cluster) => {
       const before = await withoutN3(cluster, () => callAll(cluster, 8, options));
       await cluster.advance(SETTLED_MS);
       assert.equal(countMoved(before, await callAll(cluster, 8, options)), 0);
-    }),
-  );
+    }));
 
-test('the only singleton of its class stays while others leave its node', { skip: unlessSoak }, () =>
+test('the only singleton of its class stays while others leave its node', () =>
   simulate({}, async (cluster) => {
     const callLone = (): Promise<Pid> =>
       cluster.nodes[0].run(() => Other.call(Paxtor.name('lone', Other, BALANCED), null));
@@ -126,8 +119,7 @@ test('the only singleton of its class stays while others leave its node', { skip
     await cluster.advance(SETTLED_MS);
     assert.notEqual(countsOf(await callAll(cluster, 12))[2], 0);
     assert.ok(lone.equals(await callLone()));
-  }),
-);
+  }));
 
 test('a singleton is not moved during a call', () =>
   simulate({}, async (cluster) => {
@@ -145,20 +137,16 @@ test('a singleton is not moved during a call', () =>
     assert.notEqual(countsOf(await callSlow(0))[2], 0);
   }));
 
-test(
-  'a class that only one node can run is logged once, and is spread when other nodes can run it',
-  { skip: unlessSoak },
-  () =>
-    simulate({}, async (cluster) => {
-      const log = recordLog(cluster);
-      // Simulated nodes share their classes, so the other nodes are kept from making offers instead.
-      const hidden = cluster.nodes.slice(1).map(({ quorate: { node } }) => ({ node, pid: node.whereis(NAMES_SERVER) }));
-      for (const node of cluster.nodes.slice(1)) await node.run((self) => self.unregister(NAMES_SERVER));
-      assert.deepEqual(countsOf(await callAll(cluster, 24)), [24, 0, 0]);
-      await cluster.advance(SETTLED_MS);
-      assert.equal(log.all('singleton_class_unregistered', { classId: 'Where' }).length, 1);
-      for (const { node, pid } of hidden) node.register(NAMES_SERVER, pid as Pid);
-      await cluster.advance(SETTLED_MS);
-      assert.deepEqual(countsOf(await callAll(cluster, 24)), [8, 8, 8]);
-    }),
-);
+test('a class that only one node can run is logged once, and is spread when other nodes can run it', () =>
+  simulate({}, async (cluster) => {
+    const log = recordLog(cluster);
+    // Simulated nodes share their classes, so the other nodes are kept from making offers instead.
+    const hidden = cluster.nodes.slice(1).map(({ quorate: { node } }) => ({ node, pid: node.whereis(NAMES_SERVER) }));
+    for (const node of cluster.nodes.slice(1)) await node.run((self) => self.unregister(NAMES_SERVER));
+    assert.deepEqual(countsOf(await callAll(cluster, 24)), [24, 0, 0]);
+    await cluster.advance(SETTLED_MS);
+    assert.equal(log.all('singleton_class_unregistered', { classId: 'Where' }).length, 1);
+    for (const { node, pid } of hidden) node.register(NAMES_SERVER, pid as Pid);
+    await cluster.advance(SETTLED_MS);
+    assert.deepEqual(countsOf(await callAll(cluster, 24)), [8, 8, 8]);
+  }));

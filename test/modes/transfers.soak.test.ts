@@ -13,7 +13,6 @@ import { fileURLToPath } from 'node:url';
 import { startProgram, type Program } from '../kit/programs.ts';
 import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
-import { unlessSoak } from '../kit/soak.ts';
 import { checkBooks, type Bank } from '../transfers/books.ts';
 import { readNotes } from '../transfers/note-file.ts';
 import { accountKeys } from '../transfers/orders.ts';
@@ -196,25 +195,21 @@ const MODES = [
 ];
 
 for (const { mode, deploy, skip } of MODES)
-  test(
-    `transfers by messages keep the books exact under faults in ${mode} mode`,
-    { skip: (mode !== 'Postgres' && unlessSoak) || skip },
-    async (t) => {
-      const deployment = await deploy(t);
-      const instances = new Instances(t, deployment);
-      let missing: string[] = [];
-      const isBalanced = async (): Promise<boolean> => {
-        await delay(250);
-        const { statements, garbage } = await instances.audit(0);
-        return (missing = [...checkBooks(BANK, readNotes(instances.notes), statements), ...garbage]).length === 0;
-      };
-      try {
-        await injectFaults(instances, deployment);
-        await Promise.all(PLACES.map((place) => instances.audit(place)));
-        await until(isBalanced, () => `balanced books, but ${missing.join(', ')}`, DEADLINE_MS);
-      } finally {
-        await Promise.all(instances.programs.map((one) => (one.kill('SIGKILL'), one.ended())));
-      }
-      t.diagnostic(`${readNotes(instances.notes).filter(({ kind }) => kind === 'ended').length} orders have ended`);
-    },
-  );
+  test(`transfers by messages keep the books exact under faults in ${mode} mode`, { skip }, async (t) => {
+    const deployment = await deploy(t);
+    const instances = new Instances(t, deployment);
+    let missing: string[] = [];
+    const isBalanced = async (): Promise<boolean> => {
+      await delay(250);
+      const { statements, garbage } = await instances.audit(0);
+      return (missing = [...checkBooks(BANK, readNotes(instances.notes), statements), ...garbage]).length === 0;
+    };
+    try {
+      await injectFaults(instances, deployment);
+      await Promise.all(PLACES.map((place) => instances.audit(place)));
+      await until(isBalanced, () => `balanced books, but ${missing.join(', ')}`, DEADLINE_MS);
+    } finally {
+      await Promise.all(instances.programs.map((one) => (one.kill('SIGKILL'), one.ended())));
+    }
+    t.diagnostic(`${readNotes(instances.notes).filter(({ kind }) => kind === 'ended').length} orders have ended`);
+  });
