@@ -1,12 +1,12 @@
 /** The test command. It selects compiled test files by tier or by name, and passes them to Node's test runner. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative, sep } from 'node:path';
 import { forTests } from '../scripts/environment.ts';
 import type { Durations } from './runner/reporter.ts';
 import { JOINED, repositoryRoot } from '../scripts/repository.ts';
-import { runsAlone, selectFiles, tierOf, TIERS, type TestFile, type Tier } from './runner/tiers.ts';
+import { groupByProcess, runsAlone, selectFiles, tierOf, TIERS, type TestFile, type Tier } from './runner/tiers.ts';
 
 const HELP = `Usage: npm test -- [WORD...] [options]
 
@@ -58,10 +58,14 @@ function parseArguments(args: readonly string[]): Arguments {
 function findTestFiles(): TestFile[] {
   return readdirSync(compiledTests, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.js'))
-    .map((path) => ({
-      path: path.split(sep).join('/').replace(/\.js$/, '.ts'),
-      scalesUp: /^import .*\/kit\/soak\.js["'];$/m.test(readFileSync(join(compiledTests, path), 'utf8')),
-    }));
+    .map((path) => {
+      const text = readFileSync(join(compiledTests, path), 'utf8');
+      return {
+        path: path.split(sep).join('/').replace(/\.js$/, '.ts'),
+        scalesUp: /^import .*\/kit\/soak\.js["'];$/m.test(text),
+        hasSetup: /^(?:const .* = )?(?:await |actors\(|(?:before|after)(?:Each)?\()|\bWHOLE_FILE\b/m.test(text),
+      };
+    });
 }
 
 function temporaryDirectory(prefix: string): string {
@@ -92,6 +96,13 @@ function stagePackage(): void {
 function compiledPath(file: string, bundled?: string): string {
   const tests = bundled === undefined || NEEDS_COMPILER_OUTPUT.test(file) ? compiledTests : join(bundled, 'test');
   return relative(repositoryRoot, join(tests, file.replace(/\.ts$/, '.js')));
+}
+
+/** Writes a test file that imports the given ones. Node starts files in the order of their names, so it runs early. */
+function joinFiles(files: readonly string[], bundled: string): string {
+  const path = join(bundled, 'test', `all-from-${String(files[0]).replaceAll('/', '-').replace(/\.ts$/, '.js')}`);
+  writeFileSync(path, files.map((file) => `import './${file.replace(/\.ts$/, '.js')}';\n`).join(''));
+  return relative(repositoryRoot, path);
 }
 
 interface Outcome {
@@ -131,7 +142,8 @@ function printTimes(durations: Durations): void {
 }
 
 async function main({ words, nodeOptions, tier, printsTimes }: Arguments): Promise<number> {
-  const files = selectFiles(findTestFiles(), tier, words);
+  const found = findTestFiles();
+  const files = selectFiles(found, tier, words);
   if (files.length === 0) throw new Error(`No test file matches ${words.join(' or ')}.`);
   if (tier === 'soak') process.env['TESTS_TIER'] = tier;
   console.log(`${files.length} test files on Node ${process.version}`);
@@ -143,7 +155,11 @@ async function main({ words, nodeOptions, tier, printsTimes }: Arguments): Promi
   const options = isBundled ? nodeOptions : ['--enable-source-maps', ...nodeOptions];
   const pathOf = (file: string): string => compiledPath(file, bundled);
   const isAlone = (file: string): boolean => runsAlone(file, tier);
-  const together = runFiles(files.filter((file) => !isAlone(file)).map(pathOf), CONCURRENCY, options);
+  const others = found.filter(({ path }) => files.includes(path) && !isAlone(path));
+  const paths = groupByProcess(others, tier).flatMap((group) =>
+    bundled === undefined || group.length === 1 ? group.map(pathOf) : joinFiles(group, bundled),
+  );
+  const together = runFiles(paths, CONCURRENCY, options);
   const alone = runFiles(files.filter(isAlone).map(pathOf), 1, options);
   if (printsTimes) printTimes({ ...together.durations, ...alone.durations });
   if (together.status !== 0) console.error('Tests failed. See the summaries above.');

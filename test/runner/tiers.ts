@@ -8,6 +8,8 @@ export interface TestFile {
   readonly path: string;
   /** Whether the file imports kit/soak.ts, and therefore does more in the soak tier. */
   readonly scalesUp: boolean;
+  /** Whether the file starts something for all its tests, which would also affect the tests of other files. */
+  readonly hasSetup?: boolean;
 }
 
 export function tierOf(path: string): Tier | undefined {
@@ -60,4 +62,34 @@ export const RUN_ALONE_IN_SOAK: readonly string[] = [
 export function runsAlone(path: string, tier: Tier | undefined = tierOf(path)): boolean {
   const prefixes = tier === 'soak' ? [...RUN_ALONE, ...RUN_ALONE_IN_SOAK] : RUN_ALONE;
   return tierOf(path) !== 'unit' && prefixes.some((prefix) => path.startsWith(prefix));
+}
+
+/**
+ * The files under each of these prefixes share one OS process. They simulate clusters, and would otherwise spend more
+ * than half of their time on compiling the same code again. The first prefix that matches counts.
+ */
+const SHARE_A_PROCESS: readonly string[] = [
+  'kv/actors/',
+  'kv/bucket/',
+  'kv/coordination/leases/',
+  'kv/coordination/locks/',
+  'kv/coordination/singletons/',
+  'kv/coordination/',
+  'kv/membership/',
+  'kv/paxos/',
+  'kv/storage/',
+  'kv/store/',
+  'kv/tools/testing/',
+  'runtime/codec/',
+];
+
+/** Returns the files by the OS process that runs them. The soak tier gives each file its own. */
+export function groupByProcess(files: readonly TestFile[], tier: Tier | undefined): string[][] {
+  const groups = new Map<string, string[]>();
+  for (const { path, hasSetup } of files) {
+    const mayShare = tier !== 'soak' && hasSetup !== true && !runsAlone(path, tier);
+    const name = (mayShare && SHARE_A_PROCESS.find((prefix) => path.startsWith(prefix))) || path;
+    groups.set(name, [...(groups.get(name) ?? []), path]);
+  }
+  return [...groups.values()];
 }

@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../../scripts/repository.ts';
-import { RUN_ALONE, RUN_ALONE_IN_SOAK, runsAlone, selectFiles, type TestFile } from './tiers.ts';
+import { groupByProcess, RUN_ALONE, RUN_ALONE_IN_SOAK, runsAlone, selectFiles, type TestFile } from './tiers.ts';
 
 const FILES: readonly TestFile[] = [
   { path: 'kv/a.unit.test.ts', scalesUp: false },
@@ -53,4 +53,13 @@ test('every prefix of the files that run alone matches a file', () => {
   const matchesNothing = (prefix: string): boolean =>
     !paths.some((path) => path.startsWith(prefix.replaceAll('/', sep)));
   assert.deepEqual([...RUN_ALONE, ...RUN_ALONE_IN_SOAK].filter(matchesNothing), []);
+});
+
+test('simulations of one directory share an OS process, unless a file has a setup or the tier is soak', () => {
+  const [one, two, three, other] = ['kv/actors/a', 'kv/actors/b', 'kv/actors/c', 'docs/d'].map(
+    (name) => `${name}.unit.test.ts`,
+  ) as [string, string, string, string];
+  const files = [one, two, three, other].map((path) => ({ path, scalesUp: false, hasSetup: path === two }));
+  assert.deepEqual(groupByProcess(files, 'unit'), [[one, three], [two], [other]]);
+  assert.equal(groupByProcess(files, 'soak').length, 4);
 });

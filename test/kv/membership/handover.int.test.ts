@@ -5,7 +5,6 @@ import { Cluster } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
 import { withCluster } from '../kit/in-process-cluster.ts';
-import { unlessSoak } from '../../kit/soak.ts';
 import {
   assertKeys,
   epochOf,
@@ -113,7 +112,7 @@ test('a member that lost its vote during a partition does not answer a request f
     await untilVoters([a, b, c], 1, 2, 3);
   }));
 
-test('the hard state stays bounded over 30 replacements with new node names', { skip: unlessSoak }, (t) =>
+test('the hard state stays bounded over 30 replacements with new node names', (t) =>
   withCluster(async (cluster) => {
     const [a, , c] = await startThree(cluster);
     const sizes: number[] = [];
@@ -128,5 +127,4 @@ test('the hard state stays bounded over 30 replacements with new node names', { 
     // Only the epoch numbers get longer.
     assert.ok(Math.max(...sizes) - Math.min(...sizes) < 20, sizes.join());
     await assertKeys(a);
-  }),
-);
+  }));

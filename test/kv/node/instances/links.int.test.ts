@@ -42,8 +42,8 @@ test(
     assert.deepEqual(journal.entries('error'), []);
     for (const { value } of journal.entries('ready')) assert.match(String(value), /@127\.0\.0\.1$/);
 
-    // The namespaces share their OS process IDs, as two machines may appear to. Without a direct link between the nodes,
-    // a missing OS process therefore does not prove that the holder is dead.
+    // The namespaces share their OS process IDs, as two machines may appear to. Without a direct link between the
+    // nodes, a missing OS process therefore does not prove that the holder is dead.
     const killedMs = Date.now();
     first.kill();
     await journal.untilWorking([second.child.pid]);
