@@ -41,7 +41,7 @@ const TESTED_ELSEWHERE = [
 ];
 const isChecked = (path: string, language: string): boolean =>
   !NOT_CODE.includes(language) && !TESTED_ELSEWHERE.includes(`${path} ${language}`);
-/** The blocks under this heading need packages that only orm-recipes.int.test.ts installs. */
+/** The blocks under this heading need packages that only orm-recipes.soak.test.ts installs. */
 const withoutRecipes = (text: string): string => text.replace(/^## Recipes for database libraries\n[^]*/m, '');
 const blocks = pages.flatMap(({ path, text }) =>
   withSetup(findBlocks(withoutRecipes(text)).filter(({ language }) => isChecked(path, language))).map((block) => ({

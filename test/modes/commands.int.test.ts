@@ -38,7 +38,7 @@ async function edit(store: Store, key: string, fields: object): Promise<string[]
 for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
   test(
     `the commands read and repair a running application in ${mode} mode`,
-    { skip: (mode !== 'Redis' && unlessSoak) || SKIPS[mode] },
+    { skip: unlessSoak || SKIPS[mode] },
     async (t) => {
       const store = await Store.open(t, mode, mode !== 'Postgres');
       const instances = await Promise.all((mode === 'Paxos' ? [0, 1, 2] : [0]).map((place) => store.start(place)));

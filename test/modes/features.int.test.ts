@@ -19,8 +19,9 @@ const DEPLOYMENTS = [
 
 for (const { mode, links } of DEPLOYMENTS) {
   const hasLinks = links[0] !== 'relay';
-  // Links do not depend on the backend, so each kind runs on one backend outside the soak tier.
-  const skip = (links.length > 0 && hasLinks === (mode === 'Postgres') && unlessSoak) || SKIPS[mode];
+  // Outside the soak tier, each kind of link runs on one backend, and Paxos mode stands for local mode.
+  const skip =
+    ((mode === 'local' || (links.length > 0 && hasLinks === (mode === 'Postgres'))) && unlessSoak) || SKIPS[mode];
   test(`every feature works in ${mode} mode${hasLinks ? '' : ' without links'}`, { skip }, async (t) => {
     const store = await Store.open(t, mode, hasLinks);
     const instances = await Promise.all(PLACES.map((place) => store.start(place)));

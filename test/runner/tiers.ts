@@ -44,7 +44,6 @@ export function selectFiles(files: readonly TestFile[], tier: Tier | undefined, 
 export const RUN_ALONE: readonly string[] = [
   'deployments/local.int',
   'deployments/pm2.int',
-  'deployments/redis.int',
   'kv/coordination/locks/os-processes.int',
   'kv/coordination/singletons/os-processes.int',
   'kv/tools/cli/tour.int',

@@ -13,7 +13,7 @@ import { isSoak, unlessSoak } from '../kit/soak.ts';
 const SEEDS = isSoak ? 2 : 1;
 /** A scenario of each workload and backend. The soak tier runs all scenarios. */
 const QUICK =
-  /^(?:protocol|postgres\/|redis\/|cluster\/(?:partitioning|restarts|replacing|lifetimes|combining|\w+\/postgres|(?:locks|actors)\/faults)$)/;
+  /^(?:protocol|postgres\/|redis\/|cluster\/(?:partitioning|restarts|replacing|lifetimes|combining|\w+\/postgres|locks\/faults)$)/;
 
 describe('a simulated cluster', () => {
   for (const scenario of SCENARIOS) {
@@ -40,7 +40,7 @@ describe('a simulated cluster', () => {
     }
   });
 
-  it('has different events for the same seed if the library calls Math.random', async () => {
+  it('has different events for the same seed if the library calls Math.random', { skip: unlessSoak }, async () => {
     const replacement = {
       module: 'kv/bucket/acceptor/maintenance',
       from: 'eraseDelayMs(config, memberIndex, key, this.#shared.env.random())',

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { once, withLock, type StoreError } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../runtime/index.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 const codeOf = ({ code }: StoreError): string => code;
 const after = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -91,27 +92,31 @@ test('a caller whose timeout is nearly over runs its function when the previous 
     assert.equal(await cluster.node('n1').run(second), 'done');
   }));
 
-test('all callers return the same result, regardless of when the first caller is partitioned', async () => {
-  for (let cutMs = 900; cutMs <= 1300; cutMs += 25)
-    await simulate({ seed: 1, latencyMs: [10, 10] }, async (cluster) => {
-      const results: unknown[] = [];
-      const call = (name: string): Promise<unknown> =>
-        cluster
-          .node(name)
-          .run(() => void once('x', () => after(1000).then(() => name)).then((value) => results.push(value), codeOf));
-      await call('n1');
-      await cluster.advance(cutMs);
-      cluster.cut('n1');
-      await call('n2');
-      await cluster.advance(15_000);
-      cluster.heal();
-      await call('n1');
-      await call('n3');
-      await cluster.advance(15_000);
-      assert.ok(results.length >= 3, `partitioned at ${cutMs} ms`);
-      assert.equal(new Set(results).size, 1, `partitioned at ${cutMs} ms`);
-    });
-});
+test(
+  'all callers return the same result, regardless of when the first caller is partitioned',
+  { skip: unlessSoak },
+  async () => {
+    for (let cutMs = 900; cutMs <= 1300; cutMs += 25)
+      await simulate({ seed: 1, latencyMs: [10, 10] }, async (cluster) => {
+        const results: unknown[] = [];
+        const call = (name: string): Promise<unknown> =>
+          cluster
+            .node(name)
+            .run(() => void once('x', () => after(1000).then(() => name)).then((value) => results.push(value), codeOf));
+        await call('n1');
+        await cluster.advance(cutMs);
+        cluster.cut('n1');
+        await call('n2');
+        await cluster.advance(15_000);
+        cluster.heal();
+        await call('n1');
+        await call('n3');
+        await cluster.advance(15_000);
+        assert.ok(results.length >= 3, `partitioned at ${cutMs} ms`);
+        assert.equal(new Set(results).size, 1, `partitioned at ${cutMs} ms`);
+      });
+  },
+);
 
 test('a result that cannot be stored counts as done, and later callers get null', () =>
   simulate({ nodes: 1 }, ({ nodes: [n1] }) =>

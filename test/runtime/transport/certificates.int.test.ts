@@ -144,7 +144,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     assert.equal(reportedAfter(22), 'tls_expires: CN=between');
   });
 
-  test('an expired CA is logged, and is harmless if no certificate depends on it', async (t) => {
+  test('an expired CA is logged, and is harmless if no certificate depends on it', { skip: unlessSoak }, async (t) => {
     const { directory, node, nodePaths } = makeCertificates(t);
     makeChained(directory, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);

@@ -6,7 +6,7 @@ import type { StoreError } from '../../../../kv/index.ts';
 import { simulate, type TestNode } from '../../../../kv/tools/testing/index.ts';
 import { isDown } from '../../../../runtime/index.ts';
 import { setTraceHooks, type TraceStep } from '../../../../runtime/process/tracing.ts';
-import { times } from '../../../kit/soak.ts';
+import { times, unlessSoak } from '../../../kit/soak.ts';
 import { beforeTimer, until } from '../../../kit/wait.ts';
 import { settled, withCluster } from '../../kit/in-process-cluster.ts';
 import { block, holding, never, request, sleep, TIMES } from '../../kit/lock-requests.ts';
@@ -131,7 +131,7 @@ test('a waiter that has lost its lease queues again at the end, and ignores the 
     await cluster.until(() => partitioned.hold !== null, { withinMs: 100 });
   }));
 
-test('a holder keeps its lock while its links fail in turn and waiters come and go', () =>
+test('a holder keeps its lock while its links fail in turn and waiters come and go', { skip: unlessSoak }, () =>
   simulate({ latencyMs: [13, 17], seeds: times(6), leaseMs: 2000 }, async (cluster) => {
     const first = await holding(cluster.nodes[0], 'lock');
     const churn = async (): Promise<void> => {
@@ -146,7 +146,8 @@ test('a holder keeps its lock while its links fail in turn and waiters come and 
     }
     await churning;
     assert.equal(first.hold?.state, 'held');
-  }));
+  }),
+);
 
 test('the lock of a node that died during an outage is free as soon as the quorum is back', () =>
   simulate({ latencyMs: [1, 2], seeds: 3 }, async (cluster) => {

@@ -58,24 +58,28 @@ test('a holder that is killed on the same machine is replaced without waiting fo
   assert.ok(after.token > before.token);
 });
 
-test('a paused holder keeps its lock until the lease expires, and its late write is fenced', async (t) => {
-  const [first, second, third] = await startThree(await createLockCluster(t, LEASE_MS));
-  // The first request creates the lease, so no renewal is older than this.
-  const requestedMs = now();
-  await hold(first, 'job');
-  await hold(first, 'fenced', { takeover: 'fenced' });
-  await first.ask('write', 'stock', 'before', 'job');
-  await first.freeze();
-  const late = assert.rejects(first.ask('write', 'stock', 'late', 'job'), { code: 'fenced' });
-  const [next, fenced] = await Promise.all([hold(second, 'job'), hold(second, 'fenced')]);
-  assert.ok(next.fromMs - requestedMs >= LEASE_MS, `takeover after ${next.fromMs - requestedMs} ms`);
-  assert.ok(fenced.fromMs < next.fromMs);
-  await second.ask('fence', 'stock', 'job');
-  first.signal('SIGCONT');
-  await late;
-  await untilLost(first);
-  assert.equal(await third.ask('read', 'stock'), 'before');
-});
+test(
+  'a paused holder keeps its lock until the lease expires, and its late write is fenced',
+  { skip: unlessSoak },
+  async (t) => {
+    const [first, second, third] = await startThree(await createLockCluster(t, LEASE_MS));
+    // The first request creates the lease, so no renewal is older than this.
+    const requestedMs = now();
+    await hold(first, 'job');
+    await hold(first, 'fenced', { takeover: 'fenced' });
+    await first.ask('write', 'stock', 'before', 'job');
+    await first.freeze();
+    const late = assert.rejects(first.ask('write', 'stock', 'late', 'job'), { code: 'fenced' });
+    const [next, fenced] = await Promise.all([hold(second, 'job'), hold(second, 'fenced')]);
+    assert.ok(next.fromMs - requestedMs >= LEASE_MS, `takeover after ${next.fromMs - requestedMs} ms`);
+    assert.ok(fenced.fromMs < next.fromMs);
+    await second.ask('fence', 'stock', 'job');
+    first.signal('SIGCONT');
+    await late;
+    await untilLost(first);
+    assert.equal(await third.ask('read', 'stock'), 'before');
+  },
+);
 
 const PARTITIONS: Record<string, LinkMode> = {
   'reset connections': { kind: 'cut' },

@@ -15,6 +15,8 @@ async function watchOnThird(cluster: TestCluster, what: unknown): Promise<readon
   return events;
 }
 
+const WRITES = isSoak ? 2000 : 300;
+
 for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
   test(`fencing a missing key causes no gap in a watch of ${JSON.stringify(what)}`, () =>
     simulate({ seed: 1 }, async (cluster) => {
@@ -34,10 +36,10 @@ for (const what of [{ key: 'apples' }, { prefix: 'a' }]) {
       simulate({ seed: 1, latencyMs: [5, 9] }, async (cluster) => {
         const events = await watchOnThird(cluster, what);
         const count = async (): Promise<void> => {
-          for (let i = 0; i < (isSoak ? 2000 : 300); i++) await kv.set('apples', i);
+          for (let i = 0; i < WRITES; i++) await kv.set('apples', i);
         };
         await Promise.all(cluster.nodes.slice(0, writers).map((node) => node.run(count)));
         await cluster.advance(1000);
-        assert.deepEqual([events.filter((one) => one === 'gap').length, events.length], [0, 2000 * writers]);
+        assert.deepEqual([events.filter((one) => one === 'gap').length, events.length], [0, WRITES * writers]);
       }));
 }

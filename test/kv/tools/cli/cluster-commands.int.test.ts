@@ -63,14 +63,18 @@ test('status prints members, epoch and conditions as text and as JSON, and resiz
   assert.match(refused.stderr, /Start /);
 });
 
-test('resize prints what it waits for, and withdraws its request when it is interrupted', async (context) => {
-  const machine = await Machine.create(context);
-  await startThree(machine);
-  const resize = machine.start(['resize', '2', '--wait', '600000']);
-  await resize.until(SHRINK_WAITS);
-  resize.child.kill('SIGINT');
-  assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
-});
+test(
+  'resize prints what it waits for, and withdraws its request when it is interrupted',
+  { skip: unlessSoak },
+  async (context) => {
+    const machine = await Machine.create(context);
+    await startThree(machine);
+    const resize = machine.start(['resize', '2', '--wait', '600000']);
+    await resize.until(SHRINK_WAITS);
+    resize.child.kill('SIGINT');
+    assert.equal((await untilStatus(machine, 1, ({ waits }) => waits.length === 0)).clusterSize, 3);
+  },
+);
 
 test(
   'resize continues on another member when the member that it contacted stops',

@@ -192,7 +192,7 @@ test('a string is not listed or released as the key that it looks like', { skip:
   assert.deepEqual(await names(), ['42']);
 });
 
-test('without a quorum the command gets SIGTERM and then SIGKILL', async (context) => {
+test('without a quorum the command gets SIGTERM and then SIGKILL', { skip: unlessSoak }, async (context) => {
   const { machine, node } = await startMachine(context);
   const first = lockShell(machine, `trap 'echo asked' TERM; echo begins; while :; do sleep 0.01; done`);
   await first.until(/begins/);

@@ -10,17 +10,15 @@ import { repositoryRoot } from '../../scripts/repository.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 import type { Program } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
-import { isSoak, unlessSoak } from '../kit/soak.ts';
 import { ask, SKIPS, stop, Store, type Mode } from './kit.ts';
 
 const BALANCED = { missing: 0, isBooked: true, areCountersInStep: true };
-const ROUTE: Mode[] = isSoak ? ['local', 'Postgres', 'Paxos', 'Redis', 'local'] : ['Postgres', 'Redis'];
 const skip = SKIPS.Postgres || SKIPS.Redis;
 
-test(`the sum is conserved when a store moves: ${ROUTE.join(', ')}`, { skip }, async (t) => {
+test('the sum is conserved from local mode to Postgres, Paxos, Redis and back', { skip }, async (t) => {
   const file = join(temporaryDirectory(), 'backup');
   let lastToken = 0;
-  for (const [step, mode] of ROUTE.entries()) {
+  for (const [step, mode] of (['local', 'Postgres', 'Paxos', 'Redis', 'local'] satisfies Mode[]).entries()) {
     const store = await Store.open(t, mode);
     const start = (): Promise<Program[]> =>
       Promise.all((mode === 'Paxos' ? [0, 1, 2] : [0, 1]).map((place) => store.start(place)));
@@ -46,7 +44,7 @@ test(`the sum is conserved when a store moves: ${ROUTE.join(', ')}`, { skip }, a
 for (const mode of ['local', 'Postgres', 'Redis'] as const)
   test(
     `in ${mode} mode, a backup of format 1 restores, and no application starts on a part of one`,
-    { skip: unlessSoak || SKIPS[mode] },
+    { skip: SKIPS[mode] },
     async (t) => {
       const store = await Store.open(t, mode);
       const other =

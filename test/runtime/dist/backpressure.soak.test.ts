@@ -20,7 +20,7 @@ import {
 import { until } from '../../kit/wait.ts';
 import type { Program } from '../../kit/programs.ts';
 import { ask, COOKIE, memoryOf, startGood, startPinging, startVictim, VICTIM, type Victim } from '../../kit/wire.ts';
-import { SYSTEM_THREADS, unlessSoak } from '../../kit/soak.ts';
+import { SYSTEM_THREADS } from '../../kit/soak.ts';
 
 const MB = 1_000_000;
 const SLEEPER = 'sleeper@127.0.0.1';
@@ -115,25 +115,21 @@ for (const threads of SYSTEM_THREADS) {
     assert.ok((latencies.at(-1) as number) < 3_000);
   });
 
-  test(
-    `a sender with asyncDist fills the backlog until the connection closes with overload, ${where}`,
-    { skip: unlessSoak },
-    async (t) => {
-      const victim = await startVictim(t, { threads, limits: { backlogBytesMax: 30 * MB } });
-      const good = await startGood(t, victim);
-      const sleeper = await startSleeper(t, victim, good);
-      await ask(good, 'echo', 1);
-      const before = await memoryOf(good);
-      pause(sleeper);
-      const pump = startPump(good, 400, true);
-      await until(() => pump.sent() === 400, 'all to be sent');
-      await victim.program.printed(new RegExp(`^event down ${SLEEPER} overload$`, 'm'));
-      const grown = (await memoryOf(good)) - before;
-      t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
-      assert.ok(grown < 320 * MB, `memory grew by ${grown / MB} MB`);
-      resume(sleeper);
-    },
-  );
+  test(`a sender with asyncDist fills the backlog until the connection closes with overload, ${where}`, async (t) => {
+    const victim = await startVictim(t, { threads, limits: { backlogBytesMax: 30 * MB } });
+    const good = await startGood(t, victim);
+    const sleeper = await startSleeper(t, victim, good);
+    await ask(good, 'echo', 1);
+    const before = await memoryOf(good);
+    pause(sleeper);
+    const pump = startPump(good, 400, true);
+    await until(() => pump.sent() === 400, 'all to be sent');
+    await victim.program.printed(new RegExp(`^event down ${SLEEPER} overload$`, 'm'));
+    const grown = (await memoryOf(good)) - before;
+    t.diagnostic(`memory grew by ${(grown / MB).toFixed(1)} MB`);
+    assert.ok(grown < 320 * MB, `memory grew by ${grown / MB} MB`);
+    resume(sleeper);
+  });
 
   test(`all DOWN signals to a paused node arrive when it resumes, ${where}`, async (t) => {
     const victim = await startVictim(t, {});
@@ -158,25 +154,21 @@ for (const threads of SYSTEM_THREADS) {
     await untilCounted(node, 21);
   });
 
-  test(
-    `a suspended sender receives a DOWN message when the paused node times out, ${where}`,
-    { skip: unlessSoak },
-    async (t) => {
-      const netTicktimeMs = 2_000;
-      const victim = await startVictim(t, { netTicktimeMs });
-      const node = await startGood(t, victim, { threads, netTicktimeMs });
-      const sleeper = await startSleeper(t, victim, node, { netTicktimeMs });
-      await node.run(async (self) => {
-        const ref = self.monitor(at('tally', SLEEPER));
-        pause(sleeper);
-        for (let i = 0; i < 20; i++) self.send(at('tally', SLEEPER), 'x'.repeat(MB));
-        const from = performance.now();
-        assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
-        assert.ok(performance.now() - from < 1.25 * netTicktimeMs + 10_000);
-      });
-      resume(sleeper);
-    },
-  );
+  test(`a suspended sender receives a DOWN message when the paused node times out, ${where}`, async (t) => {
+    const netTicktimeMs = 2_000;
+    const victim = await startVictim(t, { netTicktimeMs });
+    const node = await startGood(t, victim, { threads, netTicktimeMs });
+    const sleeper = await startSleeper(t, victim, node, { netTicktimeMs });
+    await node.run(async (self) => {
+      const ref = self.monitor(at('tally', SLEEPER));
+      pause(sleeper);
+      for (let i = 0; i < 20; i++) self.send(at('tally', SLEEPER), 'x'.repeat(MB));
+      const from = performance.now();
+      assert.equal((await self.receive(isDown(ref), TIMEOUT)).reason, Exit.noconnection);
+      assert.ok(performance.now() - from < 1.25 * netTicktimeMs + 10_000);
+    });
+    resume(sleeper);
+  });
 
   test(`sendNosuspend and drained report that a node is not reading, ${where}`, async (t) => {
     const victim = await startVictim(t, {});
