@@ -23,7 +23,10 @@ export interface ActorContext extends RowAccess {
 }
 
 /** Passes the context to the base class, so that field initializers can use it and subclasses need no constructor. */
-let constructing: ActorContext | null = null;
+let constructing: { readonly context: ActorContext; readonly traps: ProxyHandler<Actor> } | null = null;
+const contexts: WeakMap<Actor, ActorContext> = new WeakMap();
+
+const contextOf = (actor: Actor): ActorContext => contexts.get(actor) as ActorContext;
 
 /**
  * The base class of a durable actor. A subclass keeps its data in the field `state`, and its methods can be called from
@@ -56,14 +59,17 @@ let constructing: ActorContext | null = null;
 export abstract class Actor {
   /** The key that callers pass to `get`. */
   readonly key: string;
-  readonly #context: ActorContext;
 
   /** @throws `invalid_value` if the application calls it. Use `actors(type, Class).get(key)`. */
   constructor() {
     if (constructing === null) throw actorError('actor_constructed', 'not-applied', { name: new.target.name });
-    this.#context = constructing;
-    this.key = constructing.key;
+    const { context, traps } = constructing;
     constructing = null;
+    this.key = context.key;
+    // A field replaces an accessor of its name, so only a proxy sees the initializers of the subclass read `state`.
+    const actor = traps.get === undefined ? this : new Proxy<Actor>(this, traps);
+    contexts.set(actor, context);
+    return actor as this;
   }
 
   /**
@@ -71,12 +77,12 @@ export abstract class Actor {
    * as the idempotency key of one request.
    */
   protected get callId(): string {
-    return this.#context.callId;
+    return contextOf(this).callId;
   }
 
   /** Aborts when this activation ends. A method that is still running then has no effect on the state. */
   protected get signal(): AbortSignal {
-    return this.#context.signal;
+    return contextOf(this).signal;
   }
 
   /**
@@ -93,12 +99,12 @@ export abstract class Actor {
     method: M,
     ...args: Args
   ): void {
-    this.#context.setTimer(name, delayMs, method, args);
+    contextOf(this).setTimer(name, delayMs, method, args);
   }
 
   /** Cancels a timer, and returns whether it was set. */
   protected cancelTimer(name: string): boolean {
-    return this.#context.cancelTimer(name);
+    return contextOf(this).cancelTimer(name);
   }
 
   /**
@@ -118,7 +124,7 @@ export abstract class Actor {
    * @throws `invalid_value`
    */
   protected storage<Key extends RowKey = RowKey, Value = unknown>(name: string): Collection<Key, Value> {
-    return new RowCollection(this.#context, name);
+    return new RowCollection(contextOf(this), name);
   }
 
   /**
@@ -150,17 +156,17 @@ export abstract class Actor {
     ...args: Args
   ): MessagesTo<Args[0]>;
   protected send(to: Receivers, key: string, options: ActorMessageOptions = {}): unknown {
-    return this.#context.sender(to, key, options);
+    return contextOf(this).sender(to, key, options);
   }
 
   /** Appends an event to the actor's log when the running call commits. See `Actors.events`. @throws `invalid_value` */
   protected emit(event: unknown): void {
-    this.#context.emit(event);
+    contextOf(this).emit(event);
   }
 
   /** Deletes the state, rows and timers when the running call returns. The next call starts from the initial state. */
   protected destroy(): void {
-    this.#context.destroy();
+    contextOf(this).destroy();
   }
 }
 
@@ -224,12 +230,20 @@ const RESERVED_NAMES: readonly ['constructor', 'onActivate', 'state', 'then'] = 
   'then',
 ];
 
-export function construct(Class: ActorClass, context: ActorContext): Actor {
-  constructing = context;
+/** Whenever the constructor reads `state`, the field is replaced with the result of `lend`. */
+export function construct(Class: ActorClass, context: ActorContext, lend?: (state: unknown) => unknown): Actor {
+  const traps: ProxyHandler<Actor> = {};
+  if (lend !== undefined)
+    traps.get = (target, name, actor): unknown => {
+      if (name === 'state' && Object.hasOwn(target, name)) Reflect.set(target, name, lend(Reflect.get(target, name)));
+      return Reflect.get(target, name, actor);
+    };
+  constructing = { context, traps };
   try {
     return new Class();
   } finally {
     constructing = null;
+    delete traps.get;
   }
 }
 

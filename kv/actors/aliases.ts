@@ -1,75 +1,77 @@
 /**
- * Keeps the references valid that a constructor has taken to parts of the initial state, as in
- * `#items = this.state.items`. Private fields, closures and helper objects cannot be searched for such aliases, so a
- * stored state is loaded into the objects that the constructor has created.
+ * Finds the references that an actor's object keeps to its initial state, as in `items = this.state.items`. Methods
+ * work on the stored state or on a copy, so a change through such an alias would be lost.
+ *
+ * A constructor that reads `this.state` gets a copy, so whatever refers to that copy is an alias. A public field is
+ * redirected to the real state. Private fields, closures and helper objects cannot be searched, so every later use of
+ * the copy throws.
  */
-import { kindOf, setField } from '../../runtime/internal.ts';
+import { kindOf } from '../../runtime/internal.ts';
+import { decodeValue } from '../key.ts';
+import { actorError } from './error-messages.ts';
 import type { Fields } from './fields.ts';
-
-type Entry = readonly [name: unknown, value: unknown];
-
-/** An object of the initial state. */
-interface Part {
-  readonly object: object;
-  readonly path: readonly unknown[];
-  /** False if the object is immutable or other actors use it too, as with a constant of defaults. */
-  readonly isOwn: boolean;
-  readonly inner: Map<unknown, Part>;
-}
+import { tryEncode } from './snapshot.ts';
 
 const CONTAINERS: ReadonlySet<string> = new Set(['object', 'list', 'map', 'set', 'date', 'bytes', 'typedArray']);
 
 export class Aliases {
-  readonly #parts = new Map<unknown, Part>();
-  readonly #root: Part | undefined;
+  readonly #actor: string;
+  /** The objects in the copies, with their paths in the state. */
+  readonly #lent = new Map<unknown, readonly unknown[]>();
+  /** The values that the class has assigned to `state`. It may keep them, for example as defaults. */
+  #originals: unknown[] = [];
 
-  /** `other` is the initial state of a second object of the class. What both states contain belongs to neither. */
-  constructor(initial: unknown, other: unknown) {
-    this.#root = this.#add(initial, [], containersIn(other));
+  constructor(actor: string) {
+    this.#actor = actor;
   }
 
-  /** Makes the public aliases getters, so that they also follow a replaced part and a read-only method's snapshot. */
-  redirectFields(actor: { state?: unknown }): void {
-    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(actor))) {
-      const path = name === 'state' ? undefined : this.#parts.get(value)?.path;
-      if (path === undefined) continue;
-      Object.defineProperty(actor, name, {
-        get: () => path.reduce(childOf, actor.state),
-        set: (other: unknown) => {
-          Object.defineProperty(actor, name, { value: other, writable: true });
-        },
-      });
+  /** Returns what the constructor gets when it reads `this.state`. */
+  readonly lend = (state: unknown): unknown => {
+    const encoded = this.#lent.has(state) || !isContainer(state) ? null : tryEncode(state);
+    if (encoded === null) return state;
+    const copy = decodeValue(encoded);
+    this.#originals.push(state);
+    this.#add(copy, []);
+    return copy;
+  };
+
+  /** Must be called when the initial state has been encoded. */
+  onConstructed(object: Fields): void {
+    const { state } = object;
+    if (isContainer(state) && !this.#lent.has(state)) this.#originals.push(state);
+    if (this.#lent.size === 0) return;
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
+      const path = name === 'state' ? undefined : this.#lent.get(value);
+      if (path !== undefined) redirect(object, name, path);
     }
-  }
-
-  /** Moves the contents of `value` into the constructor's objects, and returns what belongs at the path. */
-  adopt(value: unknown, path: readonly string[] = []): unknown {
-    const part = path.reduce((outer, name) => outer?.inner.get(name), this.#root);
-    return moveInto(part, value);
+    for (const [part, path] of this.#lent) revoke(part as object, () => this.#staleError(path));
+    this.#lent.clear();
+    this.#originals = this.#originals.filter((original) => encodeOrNull(original) !== null);
   }
 
   /**
-   * Watches the objects that are no longer in the state, because a change through an alias of theirs is never stored.
-   * Returns null if there are none, or else a function that finds the path of a changed object.
+   * Returns a function that throws `invalid_value` if an original has changed since, as it does when the class has
+   * `state = { items: this.#items }` and a method changes `#items`.
    */
-  watchDetached(state: unknown): ((later: unknown) => readonly unknown[] | undefined) | null {
-    const before = detachedParts(this.#root, state, []).map((part) => [part, entriesOf(part.object)] as const);
-    if (before.length === 0) return null;
-    return (later) =>
-      before.find(
-        ([{ object }, entries]) => !areSame(entries, entriesOf(object)) && !containersIn(later).has(object),
-      )?.[0].path;
+  watchOriginals(): () => void {
+    const before = this.#originals.map(encodeOrNull);
+    return () => {
+      if (this.#originals.some((original, i) => encodeOrNull(original) !== before[i])) throw this.#staleError([]);
+    };
   }
 
-  #add(object: unknown, path: readonly unknown[], shared: ReadonlySet<unknown>): Part | undefined {
-    if (!isContainer(object) || this.#parts.has(object)) return undefined;
-    const part: Part = { object, path, isOwn: !shared.has(object) && isMutable(object), inner: new Map() };
-    this.#parts.set(object, part);
-    for (const [name, value] of childrenOf(object)) {
-      const inner = this.#add(value, [...path, name], shared);
-      if (inner !== undefined) part.inner.set(name, inner);
-    }
-    return part;
+  #add(part: unknown, path: readonly unknown[]): void {
+    if (!isContainer(part)) return;
+    this.#lent.set(part, path);
+    const kind = kindOf(part);
+    const entries =
+      kind === 'map' ? (part as Map<unknown, unknown>) : ArrayBuffer.isView(part) ? [] : Object.entries(part);
+    for (const [name, value] of entries) this.#add(value, [...path, name]);
+  }
+
+  #staleError(path: readonly unknown[]): Error {
+    const field = ['state', ...path].map(String).join('.');
+    return actorError('actor_stale_alias', 'not-applied', { actor: this.#actor, field });
   }
 }
 
@@ -77,80 +79,35 @@ function isContainer(value: unknown): value is object {
   return typeof value === 'object' && value !== null && CONTAINERS.has(kindOf(value));
 }
 
-function isMutable(object: object): boolean {
-  const properties = kindOf(object) === 'object' ? Object.values(Object.getOwnPropertyDescriptors(object)) : [];
-  return Object.isExtensible(object) && properties.every(({ writable }) => writable === true);
-}
-
-function entriesOf(object: object): Entry[] {
-  const kind = kindOf(object);
-  if (kind === 'date') return [['time', (object as Date).getTime()]];
-  return kind === 'object' ? Object.entries(object) : [...(object as Map<unknown, unknown>).entries()];
-}
-
-function childrenOf(object: object): Entry[] {
-  return ArrayBuffer.isView(object) ? [] : entriesOf(object).filter(([, value]) => isContainer(value));
-}
-
-function childOf(outer: unknown, name: unknown): unknown {
-  if (!isContainer(outer)) return undefined;
-  return kindOf(outer) === 'map' ? (outer as Map<unknown, unknown>).get(name) : (outer as Fields)[name as string];
-}
-
-function containersIn(state: unknown): Set<unknown> {
-  const found = new Set<object>(isContainer(state) ? [state] : []);
-  for (const object of found) for (const [, value] of childrenOf(object)) found.add(value as object);
-  return found;
-}
-
-function areSame(one: readonly Entry[], other: readonly Entry[]): boolean {
-  const isSame = ([name, value]: Entry, i: number): boolean =>
-    name === other[i]?.[0] && Object.is(value, other[i]?.[1]);
-  return one.length === other.length && one.every(isSame);
-}
-
-function detachedParts(part: Part | undefined, value: unknown, found: Part[]): Part[] {
-  if (part === undefined) return found;
-  if (part.object !== value && Object.isExtensible(part.object)) found.push(part);
-  for (const [name, inner] of part.inner) detachedParts(inner, childOf(value, name), found);
-  return found;
-}
-
-function moveInto(part: Part | undefined, value: unknown): unknown {
-  if (part === undefined || !isContainer(value) || kindOf(value) !== kindOf(part.object)) return value;
-  for (const [name, inner] of part.inner) {
-    const child = childOf(value, name);
-    if (!isContainer(child)) continue;
-    if (kindOf(value) === 'map') (value as Map<unknown, unknown>).set(name, moveInto(inner, child));
-    else setField(value as Fields, String(name), moveInto(inner, child));
+/** A subclass's original may contain parts of the copy that its parent class was given. */
+function encodeOrNull(original: unknown): string | null {
+  try {
+    return tryEncode(original);
+  } catch {
+    return null;
   }
-  return part.isOwn && overwrite(part.object, value) ? part.object : value;
 }
 
-/** Both objects are of one kind. Returns false if the target cannot take the contents. */
-function overwrite(target: object, source: object): boolean {
-  const kind = kindOf(target);
-  if (kind === 'object') {
-    const names = Object.keys(source);
-    // Deleting makes an object slow, so it is left for the case that the order of the fields would differ.
-    if (Object.keys(target).some((name, i) => name !== names[i]))
-      for (const name of Object.keys(target)) Reflect.deleteProperty(target, name);
-    for (const name of names) setField(target as Fields, name, (source as Fields)[name]);
-  } else if (kind === 'list') {
-    (target as unknown[]).length = 0;
-    for (const item of source as unknown[]) (target as unknown[]).push(item);
-  } else if (kind === 'map') {
-    (target as Map<unknown, unknown>).clear();
-    for (const [name, item] of source as Map<unknown, unknown>) (target as Map<unknown, unknown>).set(name, item);
-  } else if (kind === 'set') {
-    (target as Set<unknown>).clear();
-    for (const item of source as Set<unknown>) (target as Set<unknown>).add(item);
-  } else if (kind === 'date') {
-    (target as Date).setTime((source as Date).getTime());
-  } else {
-    const [to, from] = [target as Uint8Array, source as Uint8Array];
-    if (to.length !== from.length || to[Symbol.toStringTag] !== from[Symbol.toStringTag]) return false;
-    to.set(from);
-  }
-  return true;
+function redirect(object: Fields, name: string, path: readonly unknown[]): void {
+  const childOf = (outer: unknown, step: unknown): unknown =>
+    isContainer(outer) && kindOf(outer) === 'map'
+      ? (outer as Map<unknown, unknown>).get(step)
+      : (outer as Fields | undefined)?.[step as string];
+  Object.defineProperty(object, name, {
+    get: () => path.reduce(childOf, object['state']),
+    set: (other: unknown) => {
+      Object.defineProperty(object, name, { value: other, writable: true });
+    },
+  });
+}
+
+function revoke(part: object, error: () => Error): void {
+  const refuse = (): never => {
+    throw error();
+  };
+  // The constructor may have frozen it, and then it is a constant.
+  if (!Object.isExtensible(part)) return;
+  if (!ArrayBuffer.isView(part))
+    for (const name of Object.keys(part)) Object.defineProperty(part, name, { get: refuse, set: refuse });
+  Object.setPrototypeOf(part, new Proxy({}, { get: refuse, set: refuse, has: refuse }));
 }

@@ -5,7 +5,7 @@ export const ACTOR_ERRORS = {
   actor_constructed: ['invalid_value', 'An actor cannot be created with new. Use actors(type, <name>).get(key).'],
   actor_outside_call: [
     'invalid_value',
-    '<actor>: <operation> is available only while a method or onActivate runs. Await the work that uses it.',
+    '<actor>: <operation> is available only while a method or onActivate runs. Await the work that uses it, and wrap the job of a queue with AsyncResource.bind.',
   ],
   actor_state_too_large: [
     'invalid_value',
@@ -39,9 +39,13 @@ export const ACTOR_ERRORS = {
     'invalid_value',
     '<actor>: onActivate failed while the added field <field> had no value yet: <detail>. If the missing value is the cause, set the field in a migration.',
   ],
+  actor_hook_reads_added: [
+    'invalid_value',
+    '<actor>: onActivate reads <field>, which the class has added since the state was stored, and may mean its initial value or its absence. Raise stateVersion, and set the field in a migration.',
+  ],
   actor_stale_alias: [
     'invalid_value',
-    '<call> changed an object that is no longer <field>, so the change would be lost. The call was rolled back. Reach the object through this.state.',
+    '<actor>: a private field or a helper object refers to the initial value of <field>, which is not the stored state. Use this.state in each call, for example in a getter.',
   ],
   actor_not_async: [
     'invalid_value',
@@ -53,15 +57,15 @@ export const ACTOR_ERRORS = {
   ],
   actor_send_unowned: [
     'invalid_value',
-    '<operation> was not sent, because it is in the async context of <call> and may or may not belong to that call. Write this.send(actors, key) to commit it with the call, or pass { detached: true } to store it on its own.',
+    '<operation> was not sent, because it is in the async context of <call> and may or may not belong to that call. In that call, write this.send(actors, key) to commit it with the call. Elsewhere, also in a task, pass { detached: true } to store it on its own.',
   ],
   actor_call_ambiguous: [
     'invalid_value',
-    'This use of <operation> may belong to <call> or to <other>, which are both running. Read this.callId before the first await, and use this outside the callbacks of a shared queue.',
+    'This use of <operation> may belong to <call> or to <other>, which are both running. Read this.callId before the first await, and wrap the job of a shared queue with AsyncResource.bind.',
   ],
   actor_change_misplaced: [
     'invalid_value',
-    '<call> was rolled back, because a change of the state went to a read-only method that ran beside it. Change the state outside the callbacks of a shared queue.',
+    '<call> was rolled back, because a change of the state went to a read-only method that ran beside it. Wrap the job of a shared queue with AsyncResource.bind.',
   ],
   actor_version_not_static: ['invalid_value', '<actor>: write static before stateVersion and migrations.'],
   actor_key_reused: [
@@ -92,7 +96,7 @@ export const ACTOR_ERRORS = {
   ],
   actor_read_only: [
     'invalid_value',
-    '<call> is read-only, so it cannot use <operation>. Await actors.send(key) to change an actor, or remove the method from readOnly.',
+    '<call> is read-only, so it cannot use <operation>. Await actors.send(key) to change an actor, or remove the method from readOnly. If a shared queue ran the job of another method, wrap that job with AsyncResource.bind.',
   ],
   actor_method_stuck: ['timeout', '<call> did not finish within <limit> ms.'],
   actor_page_missing: [

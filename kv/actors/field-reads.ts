@@ -9,6 +9,8 @@ export class FieldReads {
   named: FieldPath[] = [];
   /** The missing fields of the objects whose fields were listed, as by a spread or by `JSON.stringify`. */
   readonly listed: Set<FieldPath> = new Set();
+  /** The fields that were assigned, among those that the constructor was given. */
+  readonly written: Set<FieldPath> = new Set();
   /** The names of the first fields that were read, in order. */
   readonly trace: (string | symbol)[] = [];
   /** The field that was read last, if it is a missing one. */
@@ -17,8 +19,11 @@ export class FieldReads {
   /** The paths of the objects that lack a field. The root is first. */
   readonly #owners: readonly FieldPath[];
   readonly #targets = new Map<unknown, Fields>();
+  readonly #onRead: (path: FieldPath) => void;
 
-  constructor(missing: readonly FieldPath[]) {
+  /** `onRead` is called before a missing field is read by name. It may throw. */
+  constructor(missing: readonly FieldPath[], onRead: (path: FieldPath) => void) {
+    this.#onRead = onRead;
     const owners = new Map(
       [[], ...missing.map((path) => path.slice(0, -1))].map((path) => [JSON.stringify(path), path]),
     );
@@ -34,13 +39,18 @@ export class FieldReads {
         const path = Object.hasOwn(target, name) ? undefined : lacking.find((one) => one.at(-1) === name);
         this.last = path;
         if (this.trace.length < TRACE_MAX) this.trace.push(name);
-        if (path !== undefined) this.named = [path, ...this.named.filter((other) => other !== path)];
+        if (path === undefined) return;
+        this.#onRead(path);
+        this.named = [path, ...this.named.filter((other) => other !== path)];
       };
       const proxy = new Proxy(target, {
         get: (_, name): unknown => (onRead(name), Reflect.get(target, name)),
         has: (_, name) => (onRead(name), Reflect.has(target, name)),
         getOwnPropertyDescriptor: (_, name) => (onRead(name), Reflect.getOwnPropertyDescriptor(target, name)),
-        set: (_, name, value) => Reflect.set(target, name, value),
+        set: (_, name, value) => {
+          for (const path of lacking) if (path.at(-1) === name) this.written.add(path);
+          return Reflect.set(target, name, value);
+        },
         ownKeys: () => (lacking.forEach((path) => this.listed.add(path)), Reflect.ownKeys(target)),
       });
       this.#targets.set(proxy, target);

@@ -2,7 +2,7 @@
  * Compares the fields of a stored state with those of the class's initial state. A field that is missing has been
  * deleted by the actor or added by a later version of the class, and only the record can tell which.
  */
-import { isPlain } from '../../runtime/internal.ts';
+import { isPlain, setField } from '../../runtime/internal.ts';
 
 /** The names that lead to a field through nested plain objects. */
 export type FieldPath = readonly string[];
@@ -49,9 +49,13 @@ export function fieldAt(state: unknown, path: FieldPath): unknown {
   return ownerOf(state, path)?.[path.at(-1) as string];
 }
 
-/** The object to which a field that `missingFields` has returned belongs. */
-export function parentOf(state: unknown, path: FieldPath): Fields {
+function parentOf(state: unknown, path: FieldPath): Fields {
   return (path.length === 1 ? state : fieldAt(state, path.slice(0, -1))) as Fields;
+}
+
+/** Copies a field that `missingFields` has returned. */
+export function copyField(from: unknown, to: unknown, path: FieldPath): void {
+  setField(parentOf(to, path), path.at(-1) as string, fieldAt(from, path));
 }
 
 /** The top-level fields of `before` that are gone in `after`, or that hold another type of value. */
@@ -76,4 +80,10 @@ export function findField(state: unknown, matches: (value: unknown) => boolean):
 export function ownerOf(state: unknown, [name = '', ...inner]: FieldPath): Fields | null {
   if (!hasFields(state) || !Object.hasOwn(state, name)) return null;
   return inner.length === 0 ? state : ownerOf(state[name], inner);
+}
+
+/** Whether the value has no content: it is falsy, or a container of such values. */
+export function isEmpty(value: unknown): boolean {
+  if (value instanceof Map || value instanceof Set) return value.size === 0;
+  return Array.isArray(value) || hasFields(value) ? Object.values(value).every(isEmpty) : !value;
 }

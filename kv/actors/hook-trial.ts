@@ -1,15 +1,18 @@
 /**
  * Runs `onActivate` on a state to which the class has added fields. The hook may compute such a field, as in
  * `total ??= sum(items)`, and then has to find it missing. It may also use the field, and then has to find its initial
- * value. So the hook first runs without the fields. If it reads one and gives it no value, that run is rolled back, and
- * the hook runs again with the field.
+ * value. Nothing tells the two apart before the hook runs, and a run can have effects.
+ *
+ * - If the initial value is empty, such as 0 or [], the hook first runs without the field. If it reads the field and
+ *   gives it no value, that run is rolled back, and the hook runs again with the field.
+ * - Reading any other added field fails. A hook that found `keepFiles: true` missing would delete the files.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../runtime/internal.ts';
 import { StoreError } from '../errors.ts';
 import { actorError } from './error-messages.ts';
 import { FieldReads } from './field-reads.ts';
-import { fieldAt, findField, ownerOf, type FieldPath } from './fields.ts';
+import { fieldAt, findField, isEmpty, ownerOf, type FieldPath } from './fields.ts';
 
 const nameOf = (path: FieldPath): string => JSON.stringify(path);
 
@@ -20,6 +23,8 @@ export class HookTrial {
   readonly #supplied = new Set<string>();
   /** The fields for which the hook has computed NaN or the like, as `count += 1` does without a count. */
   readonly #spoiled: FieldPath[] = [];
+  /** Those of them that the hook leaves alone if they are present. It has not built on them. */
+  readonly #computed = new Set<string>();
   /** A run that has read a missing field, then other fields, and has thrown. */
   #suspect: { readonly trace: FieldReads['trace']; readonly error: Error } | null = null;
   #canObserve = true;
@@ -40,30 +45,52 @@ export class HookTrial {
     missing: readonly FieldPath[],
     hook: () => unknown,
   ): Promise<void> {
-    const reads = new FieldReads(missing);
+    let refusal: Error | undefined;
+    const reads = new FieldReads([...missing, ...this.#spoiled], (path) => {
+      if (isEmpty(fieldAt(initial, path))) return;
+      throw (refusal ??= actorError('actor_hook_reads_added', 'not-applied', {
+        actor: this.#actor,
+        field: path.join('.'),
+      }));
+    });
     const hadNaN = findField(state.value, Number.isNaN) !== null;
-    if (this.#canObserve && (missing.length > 0 || this.#suspect !== null)) state.value = reads.start(state.value);
+    if (this.#canObserve) state.value = reads.start(state.value);
     else for (const path of missing) reads.listed.add(path);
     try {
       await hook();
     } catch (error) {
-      throw this.#onThrow(error, reads, initial, reads.stop(state.value));
+      throw refusal ?? this.#onThrow(error, reads, initial, reads.stop(state.value));
     }
-    const after = (state.value = reads.stop(state.value));
+    // The hook may have caught it.
+    if (refusal !== undefined) throw refusal;
+    state.value = reads.stop(state.value);
     // A hook that has only used the field reads the same again. One that was computing it skips that now.
     if (this.#suspect?.trace.some((name, i) => name !== reads.trace[i]) === true) throw this.#suspect.error;
-    const isMissing = (path: FieldPath): boolean => ownerOf(after, path) === null;
-    // One field at a time, because it may decide whether the hook computes another that it has read before.
-    const used = reads.named.find(isMissing);
-    const unset = used === undefined ? [...reads.listed].filter(isMissing) : [used];
-    if (unset.length > 0) throw this.#repeatWith(unset);
-    const spoiled = missing.findLast((path) => findField(fieldAt(after, path), isSpoiled) !== null);
-    if (spoiled !== undefined) throw (this.#spoiled.push(spoiled), this.#repeatWith([spoiled]));
-    // If the hook leaves such a field alone now, it has not built on the field. It has failed to compute it.
-    const failed = this.#spoiled.find((path) => isDeepStrictEqual(fieldAt(after, path), fieldAt(initial, path)));
-    const broken = failed ?? (hadNaN ? null : findField(after, Number.isNaN));
+    this.#assertFinal(reads, initial, missing, state.value);
+    const broken = hadNaN ? null : findField(state.value, Number.isNaN);
     if (broken !== null)
       throw actorError('actor_hook_nan', 'not-applied', { actor: this.#actor, field: broken.join('.') });
+  }
+
+  /** Throws if the hook, which has returned, must run again with other fields. */
+  #assertFinal(reads: FieldReads, initial: unknown, missing: readonly FieldPath[], state: unknown): void {
+    const isUnset = (path: FieldPath): boolean => missing.includes(path) && fieldAt(state, path) === undefined;
+    // One field at a time, because it may decide whether the hook computes another that it has read before.
+    const used = reads.named.find(isUnset);
+    const unset = used === undefined ? [...reads.listed].filter(isUnset) : [used];
+    if (unset.length > 0) throw this.#repeatWith(unset);
+    const spoiled = missing.findLast(
+      (path) => !this.#computed.has(nameOf(path)) && findField(fieldAt(state, path), isSpoiled) !== null,
+    );
+    if (spoiled !== undefined) throw (this.#spoiled.push(spoiled), this.#repeatWith([spoiled]));
+    const place = this.#spoiled.findIndex(
+      (path) => !reads.written.has(path) && isDeepStrictEqual(fieldAt(state, path), fieldAt(initial, path)),
+    );
+    if (place === -1) return;
+    const name = nameOf(this.#spoiled.splice(place, 1)[0] as FieldPath);
+    this.#computed.add(name);
+    this.#supplied.delete(name);
+    throw this.#repeatWith([]);
   }
 
   #onThrow(error: unknown, reads: FieldReads, initial: unknown, state: unknown): unknown {

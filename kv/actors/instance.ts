@@ -14,7 +14,6 @@ import { Aliases } from './aliases.ts';
 import { encodeState } from './encode-state.ts';
 import { actorError } from './error-messages.ts';
 import { appendEvents } from './event-log.ts';
-import type { FieldPath } from './fields.ts';
 import { HookTrial } from './hook-trial.ts';
 import { assertItemSize } from './item-size.ts';
 import { LiveState, type StateKeeper } from './live-state.ts';
@@ -49,6 +48,7 @@ interface ActiveObject {
   readonly object: Actor & Record<string, (...args: unknown[]) => unknown>;
   readonly opened: OpenedState;
   readonly state: LiveState;
+  readonly aliases: Aliases;
   /** Runs `onActivate`. */
   readonly open: () => unknown;
 }
@@ -151,7 +151,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
     const timers = timer === undefined ? this.#record.timers : this.#record.timers.filter((one) => one !== timer);
     const transaction = new Transaction(this.#owner, invocation, this.#label(method), timers);
     transaction.isStored = timer !== undefined || invocation.isMessage === true;
-    const findLostChange = active.state.aliases.watchDetached(active.state.value);
+    const assertNoLostChange = active.aliases.watchOriginals();
     const end = (outcome: Outcome): T => {
       this.#running.writer = null;
       transaction.isRunning = false;
@@ -162,7 +162,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
       return finish(outcome);
     };
     const onReturn = (value: unknown): T =>
-      end(this.#commit(active, transaction, resultOf(invocation, value), findLostChange));
+      end(this.#commit(active, transaction, resultOf(invocation, value), assertNoLostChange));
     const onThrow = (error: unknown): T => end(threw(error));
     let result: unknown;
     this.#running.writer = transaction;
@@ -321,39 +321,36 @@ export class ActorInstance implements ActorContext, StateKeeper {
 
   /** The transaction that a change through `this` belongs to. */
   #current(operation: string): Transaction {
-    const method = this.#running.find(operation);
+    const method = this.#running.findChanging(operation);
     if (method?.snapshot) throw actorError('actor_read_only', 'not-applied', { call: method.label, operation });
-    if (method?.isRunning === true && !this.#running.isLate) return method;
+    if (method?.isRunning === true) return method;
     throw actorError('actor_outside_call', 'not-applied', { actor: this.#label(), operation });
   }
 
   #createObject(trial: HookTrial): ActiveObject {
     const { profile, key } = this;
-    const object = construct(profile.definition.Class, this) as ActiveObject['object'];
+    const aliases = new Aliases(this.#label());
+    const lend = profile.constructorReadsState(key) ? aliases.lend : undefined;
+    const object = construct(profile.definition.Class, this, lend) as ActiveObject['object'];
     if (Object.hasOwn(object, 'stateVersion') && Object.hasOwn(object, 'migrations'))
       throw actorError('actor_version_not_static', 'not-applied', { actor: this.#label() });
     const opened = new OpenedState(profile, key, object['state']);
-    const state = new LiveState(this, object, new Aliases(object['state'], profile.constructIdle(key)['state']));
-    state.value = state.aliases.adopt(opened.read(this.#record));
+    aliases.onConstructed(object);
+    const state = new LiveState(this, object);
+    state.value = opened.read(this.#record);
     const added = opened.addedFields(state.value);
     const missing = ON_ACTIVATE in object ? added.filter((path) => !trial.supplies(path)) : [];
-    complete(
-      opened,
-      state,
+    opened.complete(
+      state.value,
       added.filter((path) => !missing.includes(path)),
     );
     state.encoded = encodeState(this.#label(), state.value);
     const hook = (): unknown => object[ON_ACTIVATE]?.();
     const open = added.length === 0 ? hook : (): Promise<void> => trial.run(state, opened.initial, missing, hook);
-    return { object, opened, state, open };
+    return { object, opened, state, aliases, open };
   }
 
-  #commit(
-    active: ActiveObject,
-    transaction: Transaction,
-    result: unknown,
-    findLostChange: ReturnType<Aliases['watchDetached']>,
-  ): Outcome {
+  #commit(active: ActiveObject, transaction: Transaction, result: unknown, assertNoLostChange: () => void): Outcome {
     const record = this.#record;
     const { label, method, isDestroying, writes } = transaction;
     const timers = method === ON_ACTIVATE ? this.#withDueTimers(transaction.timers) : transaction.timers;
@@ -362,12 +359,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
       outcome = returned(label, method === ON_ACTIVATE ? null : result);
       if (isDestroying) return (this.#apply(writes), this.#erase(), outcome);
       this.#running.assertNothingLost(transaction);
-      const lost = findLostChange?.(active.state.value);
-      if (lost !== undefined)
-        throw actorError('actor_stale_alias', 'not-applied', {
-          call: label,
-          field: ['state', ...lost].map(String).join('.'),
-        });
+      assertNoLostChange();
       const encoded = encodeState(label, active.state.value, timers);
       const isChanged =
         method === ON_ACTIVATE ? this.#finishOpening(active, encoded) : encoded !== active.state.encoded;
@@ -399,7 +391,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
     const before = encoded === state.encoded ? null : decodeValue(state.encoded);
     const isMigration = this.#record.state !== null && opened.notesMigration(before, state.value);
     const isChanged = encoded !== state.encoded && !isMigration;
-    state.encoded = complete(opened, state) ? encodeState(this.#label(), state.value) : encoded;
+    state.encoded = opened.complete(state.value) ? encodeState(this.#label(), state.value) : encoded;
     return isChanged;
   }
 
@@ -434,10 +426,6 @@ export class ActorInstance implements ActorContext, StateKeeper {
 function resultOf({ isMessage, timer }: Invocation, value: unknown): unknown {
   const isOptional = isMessage === true || timer !== undefined;
   return isOptional && value !== undefined && tryEncode(value) === null ? undefined : value;
-}
-
-function complete(opened: OpenedState, state: LiveState, fields?: readonly FieldPath[]): boolean {
-  return opened.complete(state.value, fields, (value, path) => state.aliases.adopt(value, path));
 }
 
 /** The tag, unlike `util.types.isAsyncFunction`, also recognizes a function that is bound or behind a proxy. */

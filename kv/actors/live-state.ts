@@ -5,7 +5,6 @@
  * the callback may be one that this call awaits: a pooled connection keeps the context of the call that opened it.
  */
 import { decodeValue } from '../key.ts';
-import type { Aliases } from './aliases.ts';
 import { tryEncode, type Snapshot } from './snapshot.ts';
 
 export interface StateKeeper {
@@ -22,15 +21,12 @@ export class LiveState {
   value: unknown;
   /** The state after the last transaction. */
   encoded = '';
-  readonly aliases: Aliases;
   readonly #keeper: StateKeeper;
   #isCheckDue = false;
 
   /** Replaces the object's field `state` with an accessor. */
-  constructor(keeper: StateKeeper, object: object, aliases: Aliases) {
-    this.aliases = aliases;
+  constructor(keeper: StateKeeper, object: object) {
     this.#keeper = keeper;
-    aliases.redirectFields(object);
     Object.defineProperty(object, 'state', {
       enumerable: true,
       get: () => this.#holder().value,
@@ -42,7 +38,7 @@ export class LiveState {
 
   /** Returns to the state after the last transaction. */
   rollBack(): void {
-    this.value = this.aliases.adopt(decodeValue(this.encoded));
+    this.value = decodeValue(this.encoded);
     // A decoded value does not always encode to the same bytes, and a difference would look like a change.
     this.encoded = tryEncode(this.value) ?? this.encoded;
   }

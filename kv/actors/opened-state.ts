@@ -2,19 +2,19 @@
  * A stored state as one version of the class sees it: migrated, and with the fields that the class has added. Opening
  * changes nothing in the store.
  */
-import { currentEnv, isThenable, setField } from '../../runtime/internal.ts';
+import { currentEnv, isThenable } from '../../runtime/internal.ts';
 import type { StoreError } from '../errors.ts';
 import { decodeValue } from '../key.ts';
 import { encodeState } from './encode-state.ts';
 import { actorError } from './error-messages.ts';
 import {
   addedFields,
+  copyField,
   deletedFields,
   fieldAt,
   findField,
-  hasFields,
+  isEmpty,
   ownerOf,
-  parentOf,
   replacedFields,
   type FieldPath,
 } from './fields.ts';
@@ -83,23 +83,14 @@ export class OpenedState {
     return added.filter((path) => path.length === 1 || isField(path));
   }
 
-  /**
-   * Gives added fields their initial values, and returns whether there were any. @throws `state_too_new`
-   *
-   * @param adopt returns what to put into the field, for a private copy of the initial value
-   */
-  complete(
-    state: unknown,
-    added: readonly FieldPath[] = this.addedFields(state),
-    adopt: (value: unknown, path: FieldPath) => unknown = (value) => value,
-  ): boolean {
+  /** Gives added fields their initial values, and returns whether there were any. @throws `state_too_new` */
+  complete(state: unknown, added: readonly FieldPath[] = this.addedFields(state)): boolean {
     if (added.length === 0) return false;
     const gone = added.find(([name = '']) => this.#layout?.replaced.includes(name));
     if (gone !== undefined)
       throw actorError('actor_field_migrated', 'not-applied', { actor: this.#label, field: gone.join('.') });
     const initial = decodeValue(this.#initial.encoded);
-    for (const path of added)
-      setField(parentOf(state, path), path.at(-1) as string, adopt(fieldAt(initial, path), path));
+    for (const path of added) copyField(initial, state, path);
     const valuesIn = (from: unknown): unknown[] => added.map((path) => fieldAt(from, path));
     const encoded = encodeState(this.#label, valuesIn(this.#initial.value));
     this.#unstored.push({ origin: 'added fields', encoded, again: () => valuesIn(this.#constructState()) });
@@ -173,9 +164,4 @@ export class OpenedState {
 
 export function stateTooNew(actor: string, version: number, known: number): StoreError {
   return actorError('actor_state_too_new', 'not-applied', { actor, version, limit: known });
-}
-
-function isEmpty(value: unknown): boolean {
-  if (value instanceof Map || value instanceof Set) return value.size === 0;
-  return Array.isArray(value) || hasFields(value) ? Object.values(value).every(isEmpty) : !value;
 }

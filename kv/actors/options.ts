@@ -139,7 +139,7 @@ export const SEND_RULES: OptionRules = {
   detached: BOOLEAN,
   transaction: [
     isSqlRunner,
-    'a pg client in a transaction, not its pool, or a function (sql, values) that runs a query in one',
+    'a pg client in a transaction (not its pool), or for an ORM a function (sql, values) as in docs/guides/transactions.md',
   ],
 };
 const CALL_RULES: OptionRules = {

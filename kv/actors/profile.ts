@@ -17,6 +17,7 @@ export class ClassProfile {
   readonly definition: Definition;
   readonly repeatability: Repeatability = new Repeatability();
   #initial: InitialState | null = null;
+  #readsState: boolean | undefined;
 
   constructor(definition: Definition) {
     this.definition = definition;
@@ -27,8 +28,16 @@ export class ClassProfile {
     return this.#initial;
   }
 
-  /** Creates an object that never gets a call. */
-  constructIdle(key: string): Fields {
+  /** Whether the constructor reads `this.state`. Only then is the object a proxy, which stack traces name as such. */
+  constructorReadsState(key: string): boolean {
+    if (this.#readsState !== undefined) return this.#readsState;
+    let reads = false;
+    this.constructIdle(key, (state) => ((reads = true), state));
+    return (this.#readsState = reads);
+  }
+
+  /** Creates an object that never gets a call. See `construct`. */
+  constructIdle(key: string, lend?: (state: unknown) => unknown): Fields {
     const { type, Class } = this.definition;
     const refuse = (operation: string): never => {
       throw actorError('actor_outside_call', 'not-applied', { actor: labelOf(type, key), operation });
@@ -48,7 +57,7 @@ export class ClassProfile {
       writeRow: refuse,
     };
     try {
-      return construct(Class, context) as Actor & Fields;
+      return construct(Class, context, lend) as Actor & Fields;
     } finally {
       ended.abort();
     }

@@ -12,7 +12,10 @@ export interface Computed {
 
 /** A coin flip goes unnoticed with a probability of 2^-32. */
 const DRAWS = 32;
-const YEAR_MS: number = 365 * 86_400_000;
+const DAY_MS = 86_400_000;
+const YEAR_MS: number = 365 * DAY_MS;
+/** Minutes, hours, days and weeks. */
+const UNITS_MS: readonly number[] = [60_000, 3_600_000, DAY_MS, 7 * DAY_MS];
 const NEAR_YEARS = 10;
 
 /** What one thread has seen of one class. */
@@ -38,13 +41,17 @@ function isEqualAgain(computed: Computed): boolean {
 }
 
 /**
- * Whether the value contains a time of these years: a date, a timestamp in milliseconds or seconds, or this year. Two
- * readings of the clock are usually equal, so a comparison would not find them.
+ * Whether the value contains a time of these years: a date, a timestamp in any unit, or a number like 20270109.
+ * Two readings of the clock are usually equal, so a comparison would not find them.
  */
 export function hasTime(value: unknown, nowMs: number): boolean {
   const year = new Date(nowMs).getUTCFullYear();
   const isNear = (ms: number): boolean => Math.abs(ms - nowMs) < NEAR_YEARS * YEAR_MS;
-  const isTime = (number: number): boolean => isNear(number) || isNear(1000 * number) || Math.abs(number - year) <= 1;
+  const isCounted = (number: number): boolean => UNITS_MS.some((ms) => Math.abs(number * ms - nowMs) < 45 * DAY_MS);
+  const isDate = (number: number): boolean =>
+    [1, 100, 10_000].some((unit) => Math.abs(Math.floor(number / unit) - year) <= 1);
+  const isTime = (number: number): boolean =>
+    isNear(number) || isNear(1000 * number) || isCounted(number) || isDate(number);
   const matches = (one: unknown): boolean => {
     if (types.isDate(one)) return isNear(one.getTime());
     if (types.isMap(one) || types.isSet(one)) return hasTime([...one], nowMs);

@@ -15,9 +15,10 @@ export class RunningMethods {
     this.#owner = owner;
   }
 
-  /** Whether the running code is a callback that a method has left behind. */
+  /** Whether the running code is a callback that an earlier writer has left behind. */
   get isLate(): boolean {
-    return this.#inContext?.isRunning === false;
+    const named = this.#inContext;
+    return named?.isRunning === false && named.snapshot === null;
   }
 
   /** The signal of the read-only method in the async context. */
@@ -45,10 +46,17 @@ export class RunningMethods {
   find(operation: string): Transaction | null {
     const named = this.#inContext;
     if (named?.isRunning === true) return named;
-    if (named?.snapshot === null) return null;
+    if (this.isLate) return null;
     const reader = this.#readers?.size ? [...this.#readers].at(-1) : undefined;
     if (reader !== undefined && this.writer !== null) throw ambiguous(operation, this.writer, reader);
     return reader ?? this.writer;
+  }
+
+  /** Like `find`, for an operation that only the writer may use. */
+  findChanging(operation: string): Transaction | null {
+    return this.#inContext?.isRunning === true || this.isLate
+      ? this.find(operation)
+      : (this.writer ?? this.find(operation));
   }
 
   /**

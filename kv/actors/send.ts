@@ -57,6 +57,12 @@ export function createMethodSender(
   const expected = 'the result of actors(type, Class), as in this.send(accounts, key)';
   assertArgument('this.send', 'the first argument', receiversOf.has(handle), expected);
   assertActorKey('this.send', key);
+  assertArgument(
+    'this.send',
+    'options',
+    typeof options === 'object',
+    'an object, as in this.send(accounts, key).deposit(5)',
+  );
   assertValidOptions('this.send', options, MESSAGE_RULES);
   return senderOf(receivers, key, options, (send) => join(current(), send));
 }

@@ -34,6 +34,7 @@ test(
     try {
       assert.equal(await kv.get('kept'), 1);
       assert.deepEqual(await database.query("SELECT tablename FROM pg_tables WHERE schemaname = 'public'"), []);
+      assert.deepEqual(await database.query("SELECT FROM pg_proc WHERE pronamespace = 'public'::regnamespace"), []);
       const counters = actors('counter', Counter);
       const send = async (): Promise<void> => {
         await client.query('BEGIN');

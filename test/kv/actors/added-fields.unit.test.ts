@@ -7,9 +7,9 @@ import { sleep } from '../coordination/singletons/kit.ts';
 import { having, simulateDeploys } from './deploys.ts';
 
 const STORED = { items: [1, 2, 3], prefs: { theme: 'dark' } };
-const ADDED = { total: 0, count: 7, label: 'cart', tags: ['new'], isOn: true };
-const INITIAL = { items: [] as number[], prefs: { theme: 'light', size: 12 }, ...ADDED };
-const OPENED = { ...ADDED, ...STORED, prefs: { theme: 'dark', size: 12 } };
+const ADDED = { total: 0, count: 0, label: '', tags: [] as string[], isOff: false, limit: 100 };
+const INITIAL = { items: [] as number[], prefs: { theme: 'light', size: 0 }, ...ADDED };
+const OPENED = { ...ADDED, ...STORED, prefs: { theme: 'dark', size: 0 } };
 type State = typeof INITIAL;
 
 const sum = (items: readonly number[]): number => items.reduce((a, b) => a + b, 0);
@@ -48,23 +48,27 @@ const RIGHT: Record<string, readonly [Hook, changes: object]> = {
   'computes after an await': [async (_, s) => (s.total ??= await sleep(10).then(() => 6)), { total: 6 }],
   'computes on a clone': [(cart, s) => ((cart.state = structuredClone(s)).total ??= 6), { total: 6 }],
   'computes a nested field': [(_, s) => (s.prefs.size ??= 20), { prefs: { theme: 'dark', size: 20 } }],
-  'computes from another added field': [(_, s) => (s.total ??= s.count * sum(s.items)), { total: 42 }],
-  'computes if another added field says so': [(_, s) => s.total === undefined && s.isOn && (s.total = 6), { total: 6 }],
+  'computes from another added field': [(_, s) => (s.total ??= s.count + sum(s.items)), { total: 6 }],
+  'computes if another added field says so': [
+    (_, s) => s.total === undefined && s.count === 0 && (s.total = 6),
+    { total: 6 },
+  ],
+  'computes a text that looks broken': [(_, s) => (s.label ??= 'undefined or NaN'), { label: 'undefined or NaN' }],
   'uses one field, and computes another': [
     (_, s) => (s.tags.push('old'), (s.total ??= 6)),
-    { tags: ['new', 'old'], total: 6 },
+    { tags: ['old'], total: 6 },
   ],
-  'logs the state, and uses a field': [
-    (cart, s) => (JSON.stringify(s), (cart.cache = s.tags.join())),
-    { cache: 'new' },
-  ],
-  'spreads a field': [(cart, s) => (cart.cache = [...s.tags]), { cache: ['new'] }],
-  'destructures a field': [(cart, { tags, items }) => (cart.cache = tags.length + items.length), { cache: 4 }],
-  'calculates with a field': [(cart, s) => (cart.cache = 2 * s.count + s.prefs.size), { cache: 26 }],
-  'calls a method of a number': [(cart, s) => (cart.cache = s.count.toFixed(1)), { cache: '7.0' }],
-  'sets a timer by a field': [(cart, s) => cart.waitFor(1000 * s.count), {}],
-  'adds to a number': [(_, s) => (s.count += s.tags.push('active')), { count: 9, tags: ['new', 'active'] }],
-  'adds to a string': [(_, s) => (s.label += '!'), { label: 'cart!' }],
+  'logs the state, and uses a field': [(cart, s) => (JSON.stringify(s), (cart.cache = s.tags.join())), { cache: '' }],
+  'spreads a field': [(cart, s) => (cart.cache = [...s.tags]), { cache: [] }],
+  'destructures a field': [(cart, { tags, items }) => (cart.cache = tags.length + items.length), { cache: 3 }],
+  'calculates with a field': [(cart, s) => (cart.cache = 2 + s.count + s.prefs.size), { cache: 2 }],
+  'calls a method of a number': [(cart, s) => (cart.cache = s.count.toFixed(1)), { cache: '0.0' }],
+  'sets a timer by a field': [(cart, s) => cart.waitFor(1000 + s.count), {}],
+  'adds to a number': [(_, s) => (s.count += s.tags.push('active')), { count: 1, tags: ['active'] }],
+  'clamps a number': [(_, s) => (s.count = Math.min(s.count, 50)), {}],
+  'derives a flag from itself': [(_, s) => (s.isOff = s.isOff && s.items.length > 0), {}],
+  'adds to a string': [(_, s) => (s.label += '!'), { label: '!' }],
+  'assigns a field that is not empty': [(_, s) => (s.limit = 5), { limit: 5 }],
   'copies the state': [(cart, s) => (cart.cache = { ...s }), { cache: OPENED }],
   'clones the state': [(cart, s) => (cart.cache = structuredClone(s)), { cache: OPENED }],
 };
@@ -80,6 +84,12 @@ for (const [what, [hook, changes]] of Object.entries(RIGHT))
     }));
 
 const REFUSED: Record<string, readonly [Hook, condition: string]> = {
+  'clamps a field that is not empty': [(_, s) => (s.limit = s.limit > 0 ? s.limit : 0), 'actor_hook_reads_added'],
+  'would act on the absence of such a field': [
+    (_, s) => s.limit > 0 || assert.fail('it has acted'),
+    'actor_hook_reads_added',
+  ],
+  'catches the refusal': [(_, s) => assert.throws(() => s.limit), 'actor_hook_reads_added'],
   'computes NaN': [(_, s) => (s.total ??= Number('six')), 'actor_hook_nan'],
   'throws while it computes': [(_, s) => (s.total ??= fail(new Error('no rates'))), 'actor_hook_failed'],
   'fails to fetch': [
@@ -132,4 +142,14 @@ test('onActivate runs again only for a field that it uses, and the signal of the
       );
       assert.deepEqual((await carts.events(name).next()).value?.event, OPENED[name]);
     }
+  }));
+
+test('a migration gives onActivate a field whose initial value is not empty', () =>
+  simulateDeploys(async (deploy) => {
+    await (await deploy(having(() => ({})))).get('a').assign(STORED);
+    class Migrated extends withHook((cart, { limit }) => (cart.cache = limit)) {
+      static stateVersion = 2;
+      static migrations = { 2: (old: object) => ({ limit: 100, ...old }) };
+    }
+    assert.deepEqual(await (await deploy(Migrated)).get('a').read(), { ...OPENED, cache: 100 });
   }));

@@ -4,11 +4,10 @@ import { test } from 'node:test';
 import { Actor } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { having, simulateDeploys } from './deploys.ts';
 import { onOneNode } from './kit.ts';
 
 const SLEEPY = { idleMs: 200 };
-const STALE = errorWith('invalid_value', { condition: 'actor_stale_alias', field: 'state.items' });
+const STALE = errorWith('invalid_value', { condition: 'actor_stale_alias' });
 
 abstract class Cart extends Actor {
   state = { items: [] as string[] };
@@ -76,51 +75,44 @@ class Reversed extends Cart {
   }
 }
 
-for (const [name, Class] of Object.entries({ Public, Private, Whole, Helped, Reversed }))
-  test(`the alias of ${name} survives a rollback and a sleep`, () =>
+class Extended extends Public {
+  override state = { ...(this as Cart).state, seen: new Map([['a', [1]]]) };
+}
+
+for (const [name, Class] of Object.entries({ Public, Extended }))
+  test(`the public alias of ${name} survives a rollback and a sleep`, () =>
     onOneNode<Cart>(Class, SLEEPY, async (carts) => {
       await carts.get('a').add('tea');
       await assert.rejects(carts.get('a').add('poison'), RangeError);
       assert.deepEqual(await carts.get('a').add('milk'), ['tea', 'milk']);
       await sleep(1000);
-      assert.deepEqual(await carts.get('a').add('rice'), ['tea', 'milk', 'rice']);
-      assert.deepEqual(await carts.peek('a'), { items: ['tea', 'milk', 'rice'] });
+      await carts.get('a').add('rice');
+      assert.deepEqual((await carts.peek('a'))?.items, ['tea', 'milk', 'rice']);
     }));
 
-test('aliases of maps, sets, dates, bytes and elements are loaded too', () => {
-  class Kinds extends Actor {
-    state = {
-      map: new Map([['k', { n: 0 }]]),
-      set: new Set<number>(),
-      date: new Date(0),
-      bytes: new Uint8Array(1),
-      rows: [[0]],
-    };
-    readonly #parts = {
-      ...this.state,
-      inMap: this.state.map.get('k') as { n: number },
-      row: this.state.rows[0] as number[],
-    };
+for (const [name, Class] of Object.entries({ Private, Whole, Helped, Reversed }))
+  test(`a change through the alias of ${name} is refused`, () =>
+    onOneNode<Cart>(Class, {}, (carts) => assert.rejects(carts.get('a').add('tea'), STALE)));
 
-    step(n: number): void {
-      const { map, set, date, bytes, inMap, row } = this.#parts;
-      map.set(String(n), { n });
-      set.add(n);
-      date.setTime(date.getTime() + n);
-      bytes.fill(Number(bytes[0]) + n);
-      inMap.n += n;
-      row.push(n);
+test('a read through a private alias is refused, whatever kind of value it refers to', () => {
+  class Kinds extends Actor {
+    state = { map: new Map([['k', { n: 0 }]]), set: new Set(), date: new Date(0), bytes: new Uint8Array(1), list: [0] };
+    readonly #parts = { ...this.state, inMap: this.state.map.get('k') };
+
+    read(place: number): unknown {
+      const { map, set, date, bytes, list, inMap } = this.#parts;
+      return [
+        () => map.size,
+        () => [...set],
+        () => date.getTime(),
+        () => bytes.length,
+        () => list[0],
+        () => ({ ...inMap }),
+      ][place]?.();
     }
   }
-  return onOneNode(Kinds, SLEEPY, async (kinds) => {
-    for (const n of [1, 2])
-      await kinds
-        .get('a')
-        .step(n)
-        .then(() => sleep(1000));
-    const { map, set, date, bytes, rows } = (await kinds.peek('a')) as Kinds['state'];
-    assert.deepEqual(Object.fromEntries(map), { k: { n: 3 }, 1: { n: 1 }, 2: { n: 2 } });
-    assert.deepEqual([[...set], date.getTime(), [...bytes], rows], [[1, 2], 3, [3], [[0, 1, 2]]]);
+  return onOneNode(Kinds, { readOnly: ['read'] }, async (kinds) => {
+    for (let place = 0; place < 6; place++) await assert.rejects(kinds.get('a').read(place), STALE);
   });
 });
 
@@ -135,57 +127,51 @@ test('a public alias follows a replaced part, and the snapshot of a read-only me
     assert.deepEqual(await carts.peek('a'), { items: ['milk'] });
   }));
 
-test('a change through a private alias of a replaced part is refused', () =>
-  onOneNode(Private, {}, async (carts) => {
-    await carts.get('a').add('tea');
-    await carts.get('a').clear();
-    await assert.rejects(carts.get('a').add('milk'), STALE);
-  }));
+test('defaults that a class keeps are no aliases, and a constructor may complete the state', () => {
+  const DEFAULTS = { theme: 'light' };
+  class Settings extends Actor {
+    defaults = DEFAULTS;
+    readonly #empty = { items: [] as string[] };
+    state = { ...this.#empty, settings: DEFAULTS, seats: [] as number[] };
 
-test('a part that has moved within the state can still be changed', () => {
-  class Archive extends Actor {
-    state = { open: [] as string[], closed: [] as string[][] };
-
-    close(): void {
-      this.state = { open: [], closed: [this.state.open] };
+    constructor() {
+      super();
+      this.state.seats.push(1, 2);
     }
 
-    amend(item: string): void {
-      this.state.closed[0]?.push(item);
+    change(): void {
+      this.state.settings.theme = 'dark';
+      this.state.items.push('tea');
+    }
+
+    reset(): void {
+      this.state = { ...this.state, ...structuredClone(this.#empty), settings: { ...this.defaults } };
     }
   }
-  return onOneNode(Archive, {}, async (archives) => {
-    await archives.get('a').close();
-    await archives.get('a').amend('tea');
-    assert.deepEqual(await archives.peek('a'), { open: [], closed: [['tea']] });
+  return onOneNode(Settings, {}, async (settings) => {
+    await settings.get('a').change();
+    await settings.get('a').reset();
+    assert.deepEqual(await settings.peek('a'), { items: [], settings: { theme: 'light' }, seats: [1, 2] });
   });
 });
 
-test('defaults that actors share are not loaded into, and a change through an alias of them is refused', () => {
-  const DEFAULTS = { items: [] as string[] };
-  class Shared extends Cart {
-    override state = { ...DEFAULTS };
-    readonly #items = this.state.items;
+test('a rollback leaves an object alone that an earlier call has taken out of the state', () => {
+  class Batches extends Public {
+    #batch: string[] = [];
 
-    protected list(): string[] {
-      return this.key === 'alias' ? this.#items : this.state.items;
+    take(): void {
+      [this.#batch, this.state.items] = [this.state.items, []];
+    }
+
+    next(): string | undefined {
+      return this.#batch.shift();
     }
   }
-  return onOneNode(Shared, SLEEPY, async (carts) => {
-    for (const item of ['tea', 'milk'])
-      await carts
-        .get('a')
-        .add(item)
-        .then(() => sleep(1000));
-    assert.deepEqual([await carts.peek('a'), DEFAULTS], [{ items: ['tea', 'milk'] }, { items: [] }]);
-    await assert.rejects(carts.get('alias').add('rice'), STALE);
+  return onOneNode(Batches, {}, async (batches) => {
+    const stub = batches.get('a');
+    await stub.add('tea');
+    await stub.take();
+    await assert.rejects(stub.add('poison'), RangeError);
+    assert.equal(await stub.next(), 'tea');
   });
 });
-
-test('an alias of an added field works', () =>
-  simulateDeploys(async (deploy) => {
-    await (await deploy(having(() => ({})))).get('a').assign({ visits: 1 });
-    const carts = await deploy(Private);
-    await carts.get('a').add('tea');
-    assert.deepEqual(await carts.peek('a'), { visits: 1, items: ['tea'] });
-  }));

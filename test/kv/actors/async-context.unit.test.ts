@@ -182,3 +182,13 @@ test('tasks that have read their callId before the first await can read it again
     await sleep(1000);
     assert.equal(new Set(ids).size, 3);
   }));
+
+test('a job of a method commits with it after a task of the same actor, and beside one', () =>
+  onOneNode(Subject, { readOnly: ['lendAndWait', 'postAndConfirm'] }, async (subjects) => {
+    await subjects.get('a').lendAndWait();
+    await subjects.get('a').sendLater('queue');
+    lend();
+    await Promise.all([subjects.get('a').postAndConfirm(), subjects.get('a').sendLater('queue')]);
+    await sleep(1000);
+    assert.deepEqual(await itemsOf('b'), ['queue', 'queue']);
+  }));

@@ -26,6 +26,8 @@ const UNREPEATABLE: Record<string, () => unknown> = {
   'a UUID': () => randomUUID(),
   'a random number': () => Math.random(),
   'the end of a trial': () => new Date(Date.now() + 30 * 86_400_000),
+  'the number of the day': () => Math.floor(Date.now() / 86_400_000),
+  'the day in digits': () => new Date().toISOString().slice(0, 10).replaceAll('-', ''),
   'the time in seconds': () => Math.floor(Date.now() / 1000),
   'the day': () => new Map([['since', new Date().toISOString().slice(0, 10)]]),
   'the time': () => Date.now(),
