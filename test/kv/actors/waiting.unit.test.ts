@@ -47,7 +47,8 @@ test('a message for a method that is never deployed is reported as blocking, and
   }
   return simulateActors(Journal, { nodes: 1 }, async ({ cluster, subjects }) => {
     const [n1] = cluster.nodes;
-    const blocked = async () => (await n1.quorate.metrics()).actors.map(({ blockedActors }) => blockedActors);
+    const blocked = async () =>
+      (await n1.quorate.metrics()).actors.flatMap(({ type, blockedActors }) => (type === TYPE ? [blockedActors] : []));
     await n1.run(() => actors(TYPE, Former, { host: false }).send('a').removed());
     await n1.run(() => subjects.send('a').note('later'));
     await cluster.advance(80_000);
