@@ -14,12 +14,16 @@ import { tryEncode } from './snapshot.ts';
 
 const CONTAINERS: ReadonlySet<string> = new Set(['object', 'list', 'map', 'set', 'date', 'bytes', 'typedArray']);
 
+type Path = readonly unknown[];
+
 export class Aliases {
+  /** Whether an original has been changed. Another attempt of that call on this object would find nothing to change. */
+  isTainted = false;
   readonly #actor: string;
   /** The objects in the copies, with their paths in the state. */
-  readonly #lent = new Map<unknown, readonly unknown[]>();
-  /** The values that the class has assigned to `state`. It may keep them, for example as defaults. */
-  #originals: unknown[] = [];
+  readonly #lent = new Map<unknown, Path>();
+  /** The objects that the class has put into the state, with their encodings. It may keep them as defaults. */
+  readonly #originals = new Map<unknown, string | null>();
 
   constructor(actor: string) {
     this.#actor = actor;
@@ -30,23 +34,26 @@ export class Aliases {
     const encoded = this.#lent.has(state) || !isContainer(state) ? null : tryEncode(state);
     if (encoded === null) return state;
     const copy = decodeValue(encoded);
-    this.#originals.push(state);
-    this.#add(copy, []);
+    this.#addOriginals(state, [], null);
+    for (const [part, path] of partsOf(copy, [])) this.#lent.set(part, path);
     return copy;
   };
 
-  /** Must be called when the initial state has been encoded. */
+  /** Must be called when the initial state has been encoded. @throws `invalid_value` */
   onConstructed(object: Fields): void {
-    const { state } = object;
-    if (isContainer(state) && !this.#lent.has(state)) this.#originals.push(state);
-    if (this.#lent.size === 0) return;
+    // The copy lacks what the constructor has done to an original since.
+    this.#assertUnchanged();
+    const paths = new Map(this.#lent);
+    this.#addOriginals(object['state'], [], paths);
+    if (paths.size === 0) return;
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
-      const path = name === 'state' ? undefined : this.#lent.get(value);
+      const path = name === 'state' ? undefined : paths.get(value);
       if (path !== undefined) redirect(object, name, path);
     }
-    for (const [part, path] of this.#lent) revoke(part as object, () => this.#staleError(path));
+    for (const [part, path] of this.#lent)
+      if (isRevocable(part as object)) revoke(part as object, () => this.#staleError(path));
+      else this.#originals.set(part, null);
     this.#lent.clear();
-    this.#originals = this.#originals.filter((original) => encodeOrNull(original) !== null);
   }
 
   /**
@@ -54,22 +61,28 @@ export class Aliases {
    * `state = { items: this.#items }` and a method changes `#items`.
    */
   watchOriginals(): () => void {
-    const before = this.#originals.map(encodeOrNull);
-    return () => {
-      if (this.#originals.some((original, i) => encodeOrNull(original) !== before[i])) throw this.#staleError([]);
-    };
+    for (const original of this.#originals.keys()) this.#originals.set(original, encodeOrNull(original));
+    return () => this.#assertUnchanged();
   }
 
-  #add(part: unknown, path: readonly unknown[]): void {
+  #assertUnchanged(): void {
+    for (const [original, encoded] of this.#originals) this.isTainted ||= encodeOrNull(original) !== encoded;
+    if (this.isTainted) throw this.#staleError([]);
+  }
+
+  /** Notes the largest parts that contain nothing of a copy. Those assigned into a copy are added to `paths`. */
+  #addOriginals(part: unknown, path: Path, paths: Map<unknown, Path> | null): void {
     if (!isContainer(part)) return;
-    this.#lent.set(part, path);
-    const kind = kindOf(part);
-    const entries =
-      kind === 'map' ? (part as Map<unknown, unknown>) : ArrayBuffer.isView(part) ? [] : Object.entries(part);
-    for (const [name, value] of entries) this.#add(value, [...path, name]);
+    if (this.#lent.size === 0 || !partsOf(part, path).some(([inner]) => this.#lent.has(inner)))
+      return void this.#originals.set(part, tryEncode(part));
+    for (const [name, inner] of entriesOf(part)) {
+      if (this.#lent.has(part) && !this.#lent.has(inner))
+        for (const [assigned, at] of partsOf(inner, [...path, name])) paths?.set(assigned, at);
+      this.#addOriginals(inner, [...path, name], paths);
+    }
   }
 
-  #staleError(path: readonly unknown[]): Error {
+  #staleError(path: Path): Error {
     const field = ['state', ...path].map(String).join('.');
     return actorError('actor_stale_alias', 'not-applied', { actor: this.#actor, field });
   }
@@ -79,7 +92,20 @@ function isContainer(value: unknown): value is object {
   return typeof value === 'object' && value !== null && CONTAINERS.has(kindOf(value));
 }
 
-/** A subclass's original may contain parts of the copy that its parent class was given. */
+function entriesOf(part: object): Iterable<readonly [unknown, unknown]> {
+  if (ArrayBuffer.isView(part)) return [];
+  return kindOf(part) === 'map' ? (part as Map<unknown, unknown>) : Object.entries(part);
+}
+
+/** The value and all containers in it, with their paths. */
+function partsOf(value: unknown, path: Path): (readonly [object, Path])[] {
+  const parts: (readonly [object, Path])[] = isContainer(value) ? [[value, path]] : [];
+  for (const [part, at] of parts)
+    for (const [name, inner] of entriesOf(part)) if (isContainer(inner)) parts.push([inner, [...at, name]]);
+  return parts;
+}
+
+/** A sealed copy may contain parts that have been revoked. */
 function encodeOrNull(original: unknown): string | null {
   try {
     return tryEncode(original);
@@ -88,7 +114,7 @@ function encodeOrNull(original: unknown): string | null {
   }
 }
 
-function redirect(object: Fields, name: string, path: readonly unknown[]): void {
+function redirect(object: Fields, name: string, path: Path): void {
   const childOf = (outer: unknown, step: unknown): unknown =>
     isContainer(outer) && kindOf(outer) === 'map'
       ? (outer as Map<unknown, unknown>).get(step)
@@ -101,13 +127,14 @@ function redirect(object: Fields, name: string, path: readonly unknown[]): void 
   });
 }
 
+function isRevocable(part: object): boolean {
+  return Object.isExtensible(part) && !ArrayBuffer.isView(part);
+}
+
 function revoke(part: object, error: () => Error): void {
   const refuse = (): never => {
     throw error();
   };
-  // The constructor may have frozen it, and then it is a constant.
-  if (!Object.isExtensible(part)) return;
-  if (!ArrayBuffer.isView(part))
-    for (const name of Object.keys(part)) Object.defineProperty(part, name, { get: refuse, set: refuse });
-  Object.setPrototypeOf(part, new Proxy({}, { get: refuse, set: refuse, has: refuse }));
+  for (const name of Object.keys(part)) Object.defineProperty(part, name, { get: refuse, set: refuse });
+  Object.freeze(Object.setPrototypeOf(part, new Proxy({}, { get: refuse, set: refuse, has: refuse })));
 }

@@ -46,13 +46,14 @@ export class HookTrial {
     hook: () => unknown,
   ): Promise<void> {
     let refusal: Error | undefined;
-    const reads = new FieldReads([...missing, ...this.#spoiled], (path) => {
+    const assertEmpty = (path: FieldPath): void => {
       if (isEmpty(fieldAt(initial, path))) return;
       throw (refusal ??= actorError('actor_hook_reads_added', 'not-applied', {
         actor: this.#actor,
         field: path.join('.'),
       }));
-    });
+    };
+    const reads = new FieldReads([...missing, ...this.#spoiled], assertEmpty);
     const hadNaN = findField(state.value, Number.isNaN) !== null;
     if (this.#canObserve) state.value = reads.start(state.value);
     else for (const path of missing) reads.listed.add(path);
@@ -66,6 +67,11 @@ export class HookTrial {
     state.value = reads.stop(state.value);
     // A hook that has only used the field reads the same again. One that was computing it skips that now.
     if (this.#suspect?.trace.some((name, i) => name !== reads.trace[i]) === true) throw this.#suspect.error;
+    // The hook may have computed such a field from a copy of the state.
+    for (const path of reads.listed) {
+      const value = fieldAt(state.value, path);
+      if (value !== undefined && !isDeepStrictEqual(value, fieldAt(initial, path))) assertEmpty(path);
+    }
     this.#assertFinal(reads, initial, missing, state.value);
     const broken = hadNaN ? null : findField(state.value, Number.isNaN);
     if (broken !== null)

@@ -157,6 +157,7 @@ export class ActorInstance implements ActorContext, StateKeeper {
       transaction.isRunning = false;
       if (!hasReturned(outcome)) active.state.rollBack();
       if (method !== ON_ACTIVATE) this.storeRandomValues();
+      if (active.aliases.isTainted) this.#active = null;
       if (method !== ON_ACTIVATE && method !== OPEN)
         this.#count(timer !== undefined ? 'timer' : invocation.isMessage === true ? 'message' : 'call', outcome);
       return finish(outcome);

@@ -89,6 +89,7 @@ const REFUSED: Record<string, readonly [Hook, condition: string]> = {
     (_, s) => s.limit > 0 || assert.fail('it has acted'),
     'actor_hook_reads_added',
   ],
+  'clamps it in a copy': [(cart, s) => void ((cart.state = structuredClone(s)).limit ||= 0), 'actor_hook_reads_added'],
   'catches the refusal': [(_, s) => assert.throws(() => s.limit), 'actor_hook_reads_added'],
   'computes NaN': [(_, s) => (s.total ??= Number('six')), 'actor_hook_nan'],
   'throws while it computes': [(_, s) => (s.total ??= fail(new Error('no rates'))), 'actor_hook_failed'],

@@ -79,7 +79,32 @@ class Extended extends Public {
   override state = { ...(this as Cart).state, seen: new Map([['a', [1]]]) };
 }
 
-for (const [name, Class] of Object.entries({ Public, Extended }))
+class Built extends Public {
+  constructor() {
+    super();
+    this.state.items = [];
+    this.items = this.state.items;
+  }
+}
+
+class Inherited extends Cart {
+  readonly #items: string[] = [];
+  override state = { ...(this as Cart).state, items: this.#items };
+
+  protected list(): string[] {
+    return this.#items;
+  }
+}
+
+class Filled extends Reversed {
+  constructor() {
+    super();
+    const { length } = this.state.items;
+    this.list().push(`after ${length} others`);
+  }
+}
+
+for (const [name, Class] of Object.entries({ Public, Extended, Built }))
   test(`the public alias of ${name} survives a rollback and a sleep`, () =>
     onOneNode<Cart>(Class, SLEEPY, async (carts) => {
       await carts.get('a').add('tea');
@@ -90,11 +115,11 @@ for (const [name, Class] of Object.entries({ Public, Extended }))
       assert.deepEqual((await carts.peek('a'))?.items, ['tea', 'milk', 'rice']);
     }));
 
-for (const [name, Class] of Object.entries({ Private, Whole, Helped, Reversed }))
+for (const [name, Class] of Object.entries({ Private, Whole, Helped, Reversed, Inherited, Filled }))
   test(`a change through the alias of ${name} is refused`, () =>
     onOneNode<Cart>(Class, {}, (carts) => assert.rejects(carts.get('a').add('tea'), STALE)));
 
-test('a read through a private alias is refused, whatever kind of value it refers to', () => {
+test('a use of a private alias is refused, whatever kind of value it refers to', () => {
   class Kinds extends Actor {
     state = { map: new Map([['k', { n: 0 }]]), set: new Set(), date: new Date(0), bytes: new Uint8Array(1), list: [0] };
     readonly #parts = { ...this.state, inMap: this.state.map.get('k') };
@@ -105,13 +130,13 @@ test('a read through a private alias is refused, whatever kind of value it refer
         () => map.size,
         () => [...set],
         () => date.getTime(),
-        () => bytes.length,
+        () => bytes.fill(1),
         () => list[0],
         () => ({ ...inMap }),
       ][place]?.();
     }
   }
-  return onOneNode(Kinds, { readOnly: ['read'] }, async (kinds) => {
+  return onOneNode(Kinds, {}, async (kinds) => {
     for (let place = 0; place < 6; place++) await assert.rejects(kinds.get('a').read(place), STALE);
   });
 });
@@ -173,5 +198,19 @@ test('a rollback leaves an object alone that an earlier call has taken out of th
     await stub.take();
     await assert.rejects(stub.add('poison'), RangeError);
     assert.equal(await stub.next(), 'tea');
+  });
+});
+
+test('a change through an alias is refused again when it is retried', () => {
+  class Order extends Actor {
+    readonly #payment = { isPaid: false };
+    state = { payment: this.#payment };
+
+    pay(): void {
+      this.#payment.isPaid = true;
+    }
+  }
+  return onOneNode(Order, {}, async (orders) => {
+    for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(orders.get('a').pay(), STALE);
   });
 });
