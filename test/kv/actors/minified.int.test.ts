@@ -11,6 +11,8 @@ import { startProgram } from '../../kit/programs.ts';
 import { isSoak } from '../../kit/soak.ts';
 
 const DEPEND_ON_THE_CLASS = /^(?:added-fields|aliases|async-context|effects|methods|state|versions)\./;
+/** It starts a node with a top-level await, which ES2020 lacks. */
+const NEEDS_ES2022 = 'restoring.unit.test.js';
 const here = import.meta.dirname;
 
 /** Only the files of this directory are bundled. */
@@ -25,7 +27,7 @@ const libraryAsItIs: Plugin = {
 
 async function bundleTests(isMinified: boolean): Promise<string> {
   const files = readdirSync(here).filter(
-    (name) => name.endsWith('.unit.test.js') && (isSoak || DEPEND_ON_THE_CLASS.test(name)),
+    (name) => name.endsWith('.unit.test.js') && name !== NEEDS_ES2022 && (isSoak || DEPEND_ON_THE_CLASS.test(name)),
   );
   const { outputFiles } = await build({
     stdin: { contents: files.map((name) => `import './${name}';`).join('\n'), resolveDir: here },
