@@ -152,7 +152,7 @@ test('a throw rolls back state and timers, reaches the caller with all fields, a
     await other.run(async () => {
       const [stub, pid] = [subjects.get('a'), await subjects.pid('a')];
       const [before, failing, behind] = [stub.add(), stub.book(), stub.add()];
-      const expected = { name: 'SoldOut', message: 'no seat', seats: [4, 5], cause: 'full', stack: /Throwing\.book/ };
+      const expected = { name: 'SoldOut', message: 'no seat', seats: [4, 5], cause: 'full', stack: /\.book \(/ };
       await assert.rejects(failing, expected);
       assert.deepEqual([await before, await behind], [1, 2]);
       assert.ok(pid.equals(await subjects.pid('a')));
