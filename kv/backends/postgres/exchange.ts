@@ -158,10 +158,10 @@ export interface Reply {
 }
 
 /**
- * The part of an exchange that the server has refused. After `batch`, the batch has been rolled back. `upkeep` is what
+ * The part of an exchange that the server has refused. After `batch`, the batch has been rolled back. `background` is what
  * follows the commit and can be left out: hints, follows, datagrams and the purge.
  */
-export type Part = 'batch' | 'upkeep' | 'other';
+export type Part = 'batch' | 'background' | 'other';
 
 /** The server has answered with an error that an immediate retry would get again. */
 export class Refused extends Error {

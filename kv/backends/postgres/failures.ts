@@ -26,11 +26,11 @@ const TRANSIENT = /^(?:08|40|55P03|57)/;
 const PARTS: Readonly<Record<string, Part>> = {
   write: 'batch',
   reset: 'batch',
-  outcome: 'upkeep',
-  follow: 'upkeep',
-  hints: 'upkeep',
-  post: 'upkeep',
-  purge: 'upkeep',
+  outcome: 'background',
+  follow: 'background',
+  hints: 'background',
+  post: 'background',
+  purge: 'background',
 };
 
 /** Returns the error with its remedy if it is a refusal, and otherwise as it is. */

@@ -42,7 +42,7 @@ export interface Session {
 
 /** The work that a lane does besides its requests. */
 export interface Duty {
-  /** Whether an exchange is needed although no request waits. `mayWrite` is false while upkeep is held back. */
+  /** Whether an exchange is needed although no request waits. `mayWrite` is false while background work is held back. */
   hasWork(mayWrite: boolean): boolean;
   /** The time until it has work. */
   readonly idleMs: number;
@@ -151,7 +151,7 @@ export class Lane {
   #hasWork(): boolean {
     const { reads, pages } = this.requests;
     if (reads.size + pages.size > 0 || this.#unresolved !== null || this.#session.witness.reset !== null) return true;
-    return this.#isBatchDue() || this.#duty.hasWork(this.refusals.upkeep.waitMs === 0);
+    return this.#isBatchDue() || this.#duty.hasWork(this.refusals.background.waitMs === 0);
   }
 
   #isBatchDue(): boolean {
@@ -188,7 +188,7 @@ export class Lane {
     const { era, reset } = witness;
     const [reads, pages] = [this.requests.nextReads(), this.requests.nextPages()];
     const writers = lanes.map(({ writer }) => writer);
-    const mayWrite = this.refusals.upkeep.waitMs === 0;
+    const mayWrite = this.refusals.background.waitMs === 0;
     const exchange = this.#duty.addTo(
       {
         follower,

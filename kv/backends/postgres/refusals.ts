@@ -14,7 +14,7 @@ export class Refusals {
   readonly batches: Backoff;
   /** Batches that need room. */
   readonly values: Backoff;
-  readonly upkeep: Backoff;
+  readonly background: Backoff;
   readonly #other: Backoff;
   /** Whether an empty batch must show that writes are possible again. */
   #needsProbe = false;
@@ -22,12 +22,12 @@ export class Refusals {
   constructor(env: Env) {
     this.batches = new Backoff(env);
     this.values = new Backoff(env);
-    this.upkeep = new Backoff(env);
+    this.background = new Backoff(env);
     this.#other = new Backoff(env);
   }
 
   get reason(): Error | null {
-    return this.values.reason ?? this.batches.reason ?? this.#other.reason ?? this.upkeep.reason;
+    return this.values.reason ?? this.batches.reason ?? this.#other.reason ?? this.background.reason;
   }
 
   get isProbeDue(): boolean {
@@ -36,7 +36,7 @@ export class Refusals {
 
   /** The time until work that is held back is due, or until `reason` must be checked again. */
   get idleMs(): number {
-    const waits = [this.batches, this.values, this.upkeep].map(({ waitMs }) => waitMs || Infinity);
+    const waits = [this.batches, this.values, this.background].map(({ waitMs }) => waitMs || Infinity);
     return Math.min(...waits, this.reason === null ? Infinity : RECHECK_MS);
   }
 
@@ -50,7 +50,7 @@ export class Refusals {
   }
 
   onRefused({ part, reason }: Refused, batch: Batch | null): void {
-    if (part === 'upkeep') return this.upkeep.onRefused(reason);
+    if (part === 'background') return this.background.onRefused(reason);
     if (batch === null) return this.#other.onRefused(reason);
     const hasValues = !batch.isResolution && batch.writes.some(needsRoom);
     (hasValues ? this.values : this.batches).onRefused(reason);

@@ -155,7 +155,7 @@ class Run {
     const { clockwork, random } = this;
     const { server } = this.postgres;
     server.tables.setSequence((value) => random.pick([0, Math.max(0, value - random.below(30))]));
-    server.refuses = random.pick([null, 'batch', 'upkeep'] as const);
+    server.refuses = random.pick([null, 'batch', 'background'] as const);
     this.journal.note(clockwork.nowMs, -1, 'tampering', String(server.refuses));
     clockwork.after(random.between(0, 300), () => (server.refuses = null));
   }

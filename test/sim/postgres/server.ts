@@ -31,7 +31,7 @@ export class Server {
   readonly tables: Tables;
   onCommit: ((row: StoredRow) => void) | null = null;
   /** The part of each exchange that fails, as it does on a full disk. */
-  refuses: 'batch' | 'upkeep' | null = null;
+  refuses: 'batch' | 'background' | null = null;
   readonly #world: Surroundings;
   readonly #host: ServerHost;
   /** The function that aborts each running exchange. */
@@ -92,8 +92,8 @@ export class Server {
     yield* tables.write(tx, exchange);
     if (this.refuses === 'batch' && batch !== null) return tables.refusal('batch');
     yield* tx.commit();
-    if (this.refuses === 'upkeep' && (batch?.notifies === true || follows !== null || hintsAfter !== null))
-      return tables.refusal('upkeep');
+    if (this.refuses === 'background' && (batch?.notifies === true || follows !== null || hintsAfter !== null))
+      return tables.refusal('background');
     return yield* tables.read(tx, exchange);
   }
 
