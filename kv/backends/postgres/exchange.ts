@@ -158,8 +158,8 @@ export interface Reply {
 }
 
 /**
- * The part of an exchange that the server has refused. After `batch`, the batch has been rolled back. `background` is what
- * follows the commit and can be left out: hints, follows, datagrams and the purge.
+ * The part of an exchange that the server has refused. After `batch`, the batch has been rolled back.
+ * `background` is what follows the commit and can be left out: hints, follows, datagrams and the purge.
  */
 export type Part = 'batch' | 'background' | 'other';
 
