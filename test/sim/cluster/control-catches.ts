@@ -70,7 +70,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'restarts-at-once': by(19, EARLY_GRANT),
 
   'replies-before-write': by(1, LOST_STATE),
-  'ownership-unchecked': by(57, LOST_STATE),
+  'ownership-unchecked': by(234, LOST_STATE),
   'claims-from-member': by(9, /is stale/),
   'reads-without-lease': by(14, /is stale/),
   'results-not-stored': by(1, /a call was applied twice/),
