@@ -71,11 +71,13 @@ test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres(
 
 test('the dashboard pages through a large set of actors, finds one by key, and shows activations below their host', () =>
   withCluster(async (cluster) => {
-    const quorate = await cluster.start(1, { ...LONG_LEASE, clusterSize: 1 });
+    const quorate = await cluster.start(1, { leaseMs: 30_000, clusterSize: 1 });
     const ask = await openDashboard(quorate);
     const keys = Array.from({ length: 1050 }, (_, i) => `key-${i}.`);
     await quorate.ready();
-    await quorate.node.run(() => Promise.all(keys.map((key) => notes.get(key).write(key))));
+    // The node has one thread, and all activations at once could keep it from renewing its lease.
+    for (let i = 0; i < keys.length; i += 50)
+      await quorate.node.run(() => Promise.all(keys.slice(i, i + 50).map((key) => notes.get(key).write(key))));
     const listed: string[] = [];
     for (let cursor: string | null = ''; cursor !== null;) {
       const page: ActorsResponse = await ask(`actors?type=note&cursor=${cursor}`);

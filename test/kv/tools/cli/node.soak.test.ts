@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Machine } from './machine.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 
 test('code that is piped in is run, its result printed, and the node stops', async (context) => {
   const machine = await Machine.create(context);
@@ -28,37 +27,33 @@ test('code that throws gives exit code 1 and prints the error to stderr', async 
   assert.deepEqual([piped.status, piped.stdout], [1, "'goes on'\n"]);
 });
 
-test(
-  'three nodes in three terminals form a cluster and read the puts of one another',
-  { skip: unlessSoak },
-  async (context) => {
-    const machine = await Machine.create(context);
-    const nodes = [1, 2, 3].map((number) => machine.start(['node', String(number), '--repl']));
-    const [n1, n2, n3] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
-    await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\] \[cluster:3\/3\]/)));
-    await n1.until(/n1@127\.0\.0\.1> /);
-    // Each node learns separately that the bucket of the new cluster is available.
-    await Promise.all(nodes.map((node) => node.type('await waitForBucket(); "up"', /'up'/)));
-    await n1.type('await put("apple", "red")', /\{ ok: true, value: 'red' \}/);
-    await n2.type('await put("apple", "green")', /\{ ok: true, value: 'red' \}/);
-    await n3.type('await get("apple")', /\{ ok: true, value: 'red' \}/);
-    await n3.type('await keys()', /\[ 'apple' \]/);
+test('three nodes in three terminals form a cluster and read the puts of one another', async (context) => {
+  const machine = await Machine.create(context);
+  const nodes = [1, 2, 3].map((number) => machine.start(['node', String(number), '--repl']));
+  const [n1, n2, n3] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
+  await Promise.all(nodes.map((node) => node.until(/\[quorum:yes\] \[cluster:3\/3\]/)));
+  await n1.until(/n1@127\.0\.0\.1> /);
+  // Each node learns separately that the bucket of the new cluster is available.
+  await Promise.all(nodes.map((node) => node.type('await waitForBucket(); "up"', /'up'/)));
+  await n1.type('await put("apple", "red")', /\{ ok: true, value: 'red' \}/);
+  await n2.type('await put("apple", "green")', /\{ ok: true, value: 'red' \}/);
+  await n3.type('await get("apple")', /\{ ok: true, value: 'red' \}/);
+  await n3.type('await keys()', /\[ 'apple' \]/);
 
-    await n1.type('register("shell", self().pid); 0', /\n?0\n/);
-    await n2.type('send(tuple(atom("shell"), atom("n1@127.0.0.1")), "hello from n2"); 0', /\n?0\n/);
-    await n1.type('await receive()', /'hello from n2'/);
+  await n1.type('register("shell", self().pid); 0', /\n?0\n/);
+  await n2.type('send(tuple(atom("shell"), atom("n1@127.0.0.1")), "hello from n2"); 0', /\n?0\n/);
+  await n1.type('await receive()', /'hello from n2'/);
 
-    n3.child.kill('SIGKILL');
-    await n1.until(/\[quorum:yes\] \[cluster:2\/3\](?![^]*3\/3)/);
-    await n1.type('await get("apple")', /\{ ok: true, value: 'red' \}/);
-    n2.child.stdin?.write('.exit\n');
-    assert.equal((await n2.ended).status, 0);
-    await n1.until(/\[quorum:no\] \[cluster:1\/3\](?![^]*2\/3)/);
-    await n1.type('await put("late", 1)', /no_quorum/);
-    n1.child.kill('SIGINT');
-    await n1.ended;
-  },
-);
+  n3.child.kill('SIGKILL');
+  await n1.until(/\[quorum:yes\] \[cluster:2\/3\](?![^]*3\/3)/);
+  await n1.type('await get("apple")', /\{ ok: true, value: 'red' \}/);
+  n2.child.stdin?.write('.exit\n');
+  assert.equal((await n2.ended).status, 0);
+  await n1.until(/\[quorum:no\] \[cluster:1\/3\](?![^]*2\/3)/);
+  await n1.type('await put("late", 1)', /no_quorum/);
+  n1.child.kill('SIGINT');
+  await n1.ended;
+});
 
 test('npm start -- node runs a node, which exits when npm is stopped', async (context) => {
   const machine = await Machine.create(context);
@@ -70,7 +65,7 @@ test('npm start -- node runs a node, which exits when npm is stopped', async (co
   assert.throws(() => process.kill(Number(pid), 0), /ESRCH/);
 });
 
-test('node _ takes the next free number', { skip: unlessSoak }, async (context) => {
+test('node _ takes the next free number', async (context) => {
   const machine = await Machine.create(context);
   for (const number of [1, 2]) {
     const node = machine.start(['node', '_', '--no-repl']);
@@ -119,7 +114,7 @@ test('with --json every event and every result is a line of JSON', async (contex
   ]);
 });
 
-test('a node logs node_ready only when it votes', { skip: unlessSoak }, async (context) => {
+test('a node logs node_ready only when it votes', async (context) => {
   const machine = await Machine.create(context);
   const alone = await machine.run(['node', '1', '--wait', '500', '--eval', '1']);
   assert.match(alone.stderr, /node_started/);

@@ -24,7 +24,6 @@ import { skipWithoutMounts } from '../../../kit/privileged.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { Machine } from './machine.ts';
 import { makeCertificates, skipWithoutOpenssl } from '../../../kit/certificates.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 import type { Ended } from './machine.ts';
 
 function assertFailure({ status, stdout, stderr }: Ended, exit: ExitName, pattern: RegExp): void {
@@ -84,7 +83,7 @@ test('an invalid certificate is a usage error', async (context) => {
   assertFailure(await inShell(machine, `${variables} QUORATE node 1 --eval 1`), 'usage', /cert/);
 });
 
-test('the name of a running node gives exit code 4', { skip: unlessSoak }, async (context) => {
+test('the name of a running node gives exit code 4', async (context) => {
   const machine = await Machine.create(context);
   const first = machine.start(['node', '1', '--no-repl']);
   await first.until(/node_started: n1@/);
@@ -104,38 +103,30 @@ test('a wrong cookie gives exit code 5', async (context) => {
   assert.equal((await first.ended).status, 0, 'the first node must keep running');
 });
 
-test(
-  'a restarted member keeps running even if the only peer that answers has a different cookie',
-  { skip: unlessSoak },
-  async (context) => {
-    const machine = await Machine.create(context);
-    const member = ['--cookie', 'right', '--no-repl'];
-    const members = ['1', '2'].map((number) => machine.start(['node', number, ...member]));
-    for (const one of members) await one.until(/node_ready/);
-    for (const one of members) one.kill('SIGKILL');
-    for (const one of members) await one.ended;
-    const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
-    await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
-    const first = machine.start(['node', '1', ...member]);
-    await first.until(/node_started/);
-    await first.until(/n3@.*cookie/);
-    machine.start(['node', '2', ...member]);
-    await first.until(/node_ready/);
-  },
-);
+test('a restarted member keeps running even if the only peer that answers has a different cookie', async (context) => {
+  const machine = await Machine.create(context);
+  const member = ['--cookie', 'right', '--no-repl'];
+  const members = ['1', '2'].map((number) => machine.start(['node', number, ...member]));
+  for (const one of members) await one.until(/node_ready/);
+  for (const one of members) one.kill('SIGKILL');
+  for (const one of members) await one.ended;
+  const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
+  const first = machine.start(['node', '1', ...member]);
+  await first.until(/node_started/);
+  await first.until(/n3@.*cookie/);
+  machine.start(['node', '2', ...member]);
+  await first.until(/node_ready/);
+});
 
-test(
-  'a node keeps running if one peer accepts its cookie and another peer rejects it',
-  { skip: unlessSoak },
-  async (context) => {
-    const machine = await Machine.create(context);
-    await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/node_started/);
-    const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
-    await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
-    const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
-    assert.equal(status, 0, stderr);
-  },
-);
+test('a node keeps running if one peer accepts its cookie and another peer rejects it', async (context) => {
+  const machine = await Machine.create(context);
+  await machine.start(['node', '1', '--no-repl', '--cookie', 'right']).until(/node_started/);
+  const alone = ['--cluster-size', '1', '--peers', 'n3@127.0.0.1'];
+  await machine.start(['node', '3', '--no-repl', '--cookie', 'wrong', ...alone]).until(/node_started/);
+  const { status, stderr } = await machine.run(['node', '2', '--cookie', 'right', '--eval', '1']);
+  assert.equal(status, 0, stderr);
+});
 
 test(
   'status suggests TLS when the node requires it, and accepts an IPv6 address as the host',
@@ -264,7 +255,7 @@ test('a node whose cluster service does not answer gives exit code 7', async (co
   assertFailure(await machine.run(['status', '--name', node.name, '--cookie', 'c']), 'unreachable', /does not answer/);
 });
 
-test('a full EPMD gives exit code 71', { skip: unlessSoak }, async (context) => {
+test('a full EPMD gives exit code 71', async (context) => {
   const machine = await Machine.create(context);
   const ask = { transport: tcpTransport, env: realEnv, address: { host: '127.0.0.1', port: machine.epmdPort } };
   const epmd = await startEpmdServer(ask.transport, ask.env, ask.address);
@@ -273,19 +264,15 @@ test('a full EPMD gives exit code 71', { skip: unlessSoak }, async (context) => 
   assertFailure(await machine.run(['node', '1', '--eval', '1']), 'systemLimit', /ERL_EPMD_PORT/);
 });
 
-test(
-  'an EPMD that does not answer is distinguished from an EPMD that is not running',
-  { skip: unlessSoak },
-  async (context) => {
-    const machine = await Machine.create(context);
-    const mute = createServer((socket) => socket.resetAndDestroy()).listen(machine.epmdPort, '127.0.0.1');
-    context.after(() => mute.close());
-    await once(mute, 'listening');
-    const status = await machine.run(['status', '--name', 'n1@127.0.0.1', '--cookie', 'c']);
-    assertFailure(status, 'unreachable', /owns the EPMD port/);
-    assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /EPMD/);
-  },
-);
+test('an EPMD that does not answer is distinguished from an EPMD that is not running', async (context) => {
+  const machine = await Machine.create(context);
+  const mute = createServer((socket) => socket.resetAndDestroy()).listen(machine.epmdPort, '127.0.0.1');
+  context.after(() => mute.close());
+  await once(mute, 'listening');
+  const status = await machine.run(['status', '--name', 'n1@127.0.0.1', '--cookie', 'c']);
+  assertFailure(status, 'unreachable', /owns the EPMD port/);
+  assertFailure(await machine.run(['node', '1', '--eval', '1']), 'portInUse', /EPMD/);
+});
 
 test('switching a node from disk to memory, or an unreadable hard state, gives exit code 6', async (context) => {
   const machine = await Machine.create(context);

@@ -101,26 +101,22 @@ function errorOf(body: unknown): string {
   return error;
 }
 
-test(
-  'a single node reports that it has no quorum, and a second node completes the quorum',
-  { skip: unlessSoak },
-  async (t) => {
-    const site = await Site.create(t);
-    await site.start(3);
-    const { status, body } = await site.ask(3, '/healthz');
-    assert.deepEqual([status, (body as { quorum: boolean }).quorum], [200, false]);
-    const refused = await site.put(3, '/kv/early', 1);
-    assert.deepEqual([refused.status, errorOf(refused.body)], [503, 'no_quorum']);
-    assert.equal((await site.ask(3, '/kv/early')).status, 503);
-    await site.start(1);
-    await Promise.all([site.ready(1), site.ready(3)]);
-    assert.deepEqual((await site.ask(1, '/kv/early')).status, 404, 'the rejected put had no effect');
-    assert.deepEqual((await site.put(1, '/kv/early', 2)).body, { value: 2 });
-    await site.start(2);
-    await site.ready(2);
-    assert.deepEqual((await site.put(2, '/kv/early', 3)).body, { value: 2 });
-  },
-);
+test('a single node reports that it has no quorum, and a second node completes the quorum', async (t) => {
+  const site = await Site.create(t);
+  await site.start(3);
+  const { status, body } = await site.ask(3, '/healthz');
+  assert.deepEqual([status, (body as { quorum: boolean }).quorum], [200, false]);
+  const refused = await site.put(3, '/kv/early', 1);
+  assert.deepEqual([refused.status, errorOf(refused.body)], [503, 'no_quorum']);
+  assert.equal((await site.ask(3, '/kv/early')).status, 503);
+  await site.start(1);
+  await Promise.all([site.ready(1), site.ready(3)]);
+  assert.deepEqual((await site.ask(1, '/kv/early')).status, 404, 'the rejected put had no effect');
+  assert.deepEqual((await site.put(1, '/kv/early', 2)).body, { value: 2 });
+  await site.start(2);
+  await site.ready(2);
+  assert.deepEqual((await site.put(2, '/kv/early', 3)).body, { value: 2 });
+});
 
 test('the API handles values, methods, paths and invalid input', async (t) => {
   const { site } = await three(t);
@@ -332,26 +328,22 @@ test(
   },
 );
 
-test(
-  'on SIGTERM a node answers the request in flight and exits with 0, and the other nodes continue',
-  { skip: unlessSoak },
-  async (t) => {
-    const { site, nodes } = await three(t);
-    await site.put(1, '/kv/a', 1);
-    const [, second] = nodes as [RunningCommand, RunningCommand, RunningCommand];
-    // The signal arrives while the body of this request is still being sent.
-    const slow = new Promise<number>((resolve, reject) => {
-      const put = request(site.url(2, '/kv/slow'), { method: 'PUT' }, (response) => resolve(response.statusCode ?? 0));
-      put.on('error', reject).write('[1,');
-      setTimeout(() => second.child.kill('SIGTERM'), 100);
-      setTimeout(() => put.end('2]'), 400);
-    });
-    assert.equal(await slow, 200);
-    assert.equal((await second.ended).status, 0);
-    assert.deepEqual((await site.ask(1, '/kv/slow')).body, { value: [1, 2] });
-    assert.deepEqual((await site.put(3, '/kv/b', 2)).body, { value: 2 });
-  },
-);
+test('on SIGTERM a node answers the request in flight and exits with 0, and the other nodes continue', async (t) => {
+  const { site, nodes } = await three(t);
+  await site.put(1, '/kv/a', 1);
+  const [, second] = nodes as [RunningCommand, RunningCommand, RunningCommand];
+  // The signal arrives while the body of this request is still being sent.
+  const slow = new Promise<number>((resolve, reject) => {
+    const put = request(site.url(2, '/kv/slow'), { method: 'PUT' }, (response) => resolve(response.statusCode ?? 0));
+    put.on('error', reject).write('[1,');
+    setTimeout(() => second.child.kill('SIGTERM'), 100);
+    setTimeout(() => put.end('2]'), 400);
+  });
+  assert.equal(await slow, 200);
+  assert.equal((await second.ended).status, 0);
+  assert.deepEqual((await site.ask(1, '/kv/slow')).body, { value: [1, 2] });
+  assert.deepEqual((await site.put(3, '/kv/b', 2)).body, { value: 2 });
+});
 
 test('the application exits with 1 and an explanation if its port is in use', async (t) => {
   const site = await Site.create(t);
@@ -362,19 +354,15 @@ test('the application exits with 1 and an explanation if its port is in use', as
   assert.match(stderr, /EADDRINUSE\): choose another --port/);
 });
 
-test(
-  'a second node with the same name exits with 1, and the first node keeps running',
-  { skip: unlessSoak },
-  async (t) => {
-    const site = await Site.create(t);
-    await site.start(1);
-    const args = ['--name', 'n1@127.0.0.1', '--port', String(site.port(2)), '--cookie', 'C', '--cluster-size', '1'];
-    const { status, stderr } = await site.machine.start(args, PROGRAM).ended;
-    assert.equal(status, 1);
-    assert.match(stderr, /n1@127\.0\.0\.1|n1/);
-    assert.equal((await site.ask(1, '/healthz')).status, 200);
-  },
-);
+test('a second node with the same name exits with 1, and the first node keeps running', async (t) => {
+  const site = await Site.create(t);
+  await site.start(1);
+  const args = ['--name', 'n1@127.0.0.1', '--port', String(site.port(2)), '--cookie', 'C', '--cluster-size', '1'];
+  const { status, stderr } = await site.machine.start(args, PROGRAM).ended;
+  assert.equal(status, 1);
+  assert.match(stderr, /n1@127\.0\.0\.1|n1/);
+  assert.equal((await site.ask(1, '/healthz')).status, 200);
+});
 
 test('the application exits with 2 and an explanation if its arguments are invalid', async (t) => {
   const machine = await Machine.create(t);
@@ -392,15 +380,11 @@ test('--help shows every option', async (t) => {
   }
 });
 
-test(
-  'a node that answers requests is not healthy until a lost member has been replaced',
-  { skip: unlessSoak },
-  async (t) => {
-    const { site, nodes } = await three(t);
-    nodes[2]?.kill('SIGKILL');
-    await nodes[2]?.ended;
-    await site.start(3, '--name', 'n4@127.0.0.1');
-    await until(async () => (await site.put(3, '/kv/k', 1)).status === 200, undefined, TIMEOUT_MS);
-    assert.equal((await site.health(3)).quorum, false);
-  },
-);
+test('a node that answers requests is not healthy until a lost member has been replaced', async (t) => {
+  const { site, nodes } = await three(t);
+  nodes[2]?.kill('SIGKILL');
+  await nodes[2]?.ended;
+  await site.start(3, '--name', 'n4@127.0.0.1');
+  await until(async () => (await site.put(3, '/kv/k', 1)).status === 200, undefined, TIMEOUT_MS);
+  assert.equal((await site.health(3)).quorum, false);
+});

@@ -16,7 +16,6 @@ import { badarg } from '../../../kit/errors.ts';
 import { COMMAND } from '../../../kit/package.ts';
 import { freePort } from '../../../kit/ports.ts';
 import { startProgram, type Program } from '../../../kit/programs.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 
 test('three instances with the same settings share one machine, and the command reaches them', async (t) => {
   const [journal, home, epmdPort] = [new Journal(), temporaryDirectory(), await freePort()];
@@ -80,7 +79,7 @@ function dnsReply(query: Buffer, ports: readonly number[]): Buffer {
   return Buffer.from([...header, ...question, ...answers]);
 }
 
-test('nodes without names bootstrap a cluster from an SRV record', { skip: unlessSoak }, async (t) => {
+test('nodes without names bootstrap a cluster from an SRV record', async (t) => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const server = createSocket('udp4', (query, from) => server.send(dnsReply(query, ports), from.port, from.address));
   await once(server.bind(0, '127.0.0.1'), 'listening');

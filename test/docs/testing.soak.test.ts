@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { packageRoot } from '../kit/package.ts';
-import { unlessSoak } from '../kit/soak.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 
 const VITEST = join(repositoryRoot, 'node_modules', 'vitest', 'vitest.mjs');
@@ -55,23 +54,19 @@ for (const [runner, file, passed] of [
   ['node:test', 'node.test.js', /^. pass 4$/m],
   ['vitest', 'vitest.test.js', /Tests +2 passed \(2\)/],
 ] as const) {
-  test(`the examples for ${runner} pass`, { skip: runner === 'vitest' && unlessSoak }, () => {
+  test(`the examples for ${runner} pass`, () => {
     const { status, output } = run(runner, join(packageRoot, 'dist', 'examples', 'testing'), file);
     assert.equal(status, 0, output);
     assert.match(output, passed);
   });
 
-  test(
-    `${runner} prints the seed and the events of a failed simulation, and exits`,
-    { skip: runner !== 'vitest' && unlessSoak },
-    (t) => {
-      const directory = writeTest(t, `import { test } from '${runner}';${RACY_TEST}`);
-      const { status, output } = run(runner, directory, 'visits.test.mjs');
-      assert.equal(status, 1, output);
-      assert.match(
-        output,
-        /1 visits were counted\s+The test failed with seed \d+\. Pass `seed: \d+` to reproduce it[^]*n2 runs count/,
-      );
-    },
-  );
+  test(`${runner} prints the seed and the events of a failed simulation, and exits`, (t) => {
+    const directory = writeTest(t, `import { test } from '${runner}';${RACY_TEST}`);
+    const { status, output } = run(runner, directory, 'visits.test.mjs');
+    assert.equal(status, 1, output);
+    assert.match(
+      output,
+      /1 visits were counted\s+The test failed with seed \d+\. Pass `seed: \d+` to reproduce it[^]*n2 runs count/,
+    );
+  });
 }

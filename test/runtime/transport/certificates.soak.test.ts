@@ -11,7 +11,6 @@ import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
 import { LogRecorder } from '../../kit/log.ts';
-import { unlessSoak } from '../../kit/soak.ts';
 
 const LOOPBACK_SAN = 'IP:127.0.0.1';
 
@@ -54,74 +53,58 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test(
-    'a renewal is logged and ignored if its key usage is narrower or its CA is expired or missing',
-    { skip: unlessSoak },
-    async (t) => {
-      const { directory, node, nodePaths } = makeCertificates(t);
-      const [a, b, log] = await startTwo(t, nodePaths, node);
-      makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'serverAuth' });
-      await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
-      makeChained(directory, 'expired');
-      await until(() => log.has('tls_unreadable', { detail: /CN=expired is valid only/ }), log.describe);
-      makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
-      await until(() => log.has('tls_unreadable', { detail: /lacks a CA certificate/ }), log.describe);
-      assert.equal(await a.connect(b.name), true);
-    },
-  );
+  test('a renewal is logged and ignored if its key usage is narrower or its CA is expired or missing', async (t) => {
+    const { directory, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { usage: 'serverAuth' });
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
+    makeChained(directory, 'expired');
+    await until(() => log.has('tls_unreadable', { detail: /CN=expired is valid only/ }), log.describe);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
+    await until(() => log.has('tls_unreadable', { detail: /lacks a CA certificate/ }), log.describe);
+    assert.equal(await a.connect(b.name), true);
+  });
 
-  test(
-    'a renewal that includes its own root is ignored until that root is trusted',
-    { skip: unlessSoak },
-    async (t) => {
-      const { directory, node, nodePaths } = makeCertificates(t);
-      const root = readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
-      const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
-      makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
-      appendFileSync(nodePaths.cert, root);
-      await until(() => log.has('tls_unreadable', { detail: /root certificate is not in tls.ca/ }), log.describe);
-      assert.equal(await b.connect(a.name), false);
-      appendFileSync(nodePaths.ca, root);
-      await until(() => b.connect(a.name), log.describe);
-    },
-  );
+  test('a renewal that includes its own root is ignored until that root is trusted', async (t) => {
+    const { directory, node, nodePaths } = makeCertificates(t);
+    const root = readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: root });
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, root);
+    await until(() => log.has('tls_unreadable', { detail: /root certificate is not in tls.ca/ }), log.describe);
+    assert.equal(await b.connect(a.name), false);
+    appendFileSync(nodePaths.ca, root);
+    await until(() => b.connect(a.name), log.describe);
+  });
 
-  test(
-    'a renewal is ignored if its CA has a narrower key usage, but a cross-signed CA is accepted',
-    { skip: unlessSoak },
-    async (t) => {
-      const { directory, node, nodePaths } = makeCertificates(t);
-      const [a, b, log] = await startTwo(t, nodePaths, node);
-      makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, {
-        usage: 'serverAuth',
-        more: 'basicConstraints=CA:TRUE',
-      });
-      makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
-      appendFileSync(nodePaths.cert, readFileSync(`${directory}/between.pem`));
-      await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
-      appendFileSync(nodePaths.ca, crossSigned(directory, 'authority', 'stranger-authority'));
-      // The new certificate has a different host, so tls_wrong_host shows that it is in use.
-      makeCertificate(directory, 'node', 'authority', 'DNS:elsewhere.example');
-      await until(async () => {
-        await b.disconnect(a.name);
-        return !(await b.connect(a.name)) && log.has('tls_wrong_host');
-      }, log.describe);
-    },
-  );
+  test('a renewal is ignored if its CA has a narrower key usage, but a cross-signed CA is accepted', async (t) => {
+    const { directory, node, nodePaths } = makeCertificates(t);
+    const [a, b, log] = await startTwo(t, nodePaths, node);
+    makeCertificate(directory, 'between', 'authority', LOOPBACK_SAN, {
+      usage: 'serverAuth',
+      more: 'basicConstraints=CA:TRUE',
+    });
+    makeCertificate(directory, 'node', 'between', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, readFileSync(`${directory}/between.pem`));
+    await until(() => log.has('tls_unreadable', { detail: /as a client certificate/ }), log.describe);
+    appendFileSync(nodePaths.ca, crossSigned(directory, 'authority', 'stranger-authority'));
+    // The new certificate has a different host, so tls_wrong_host shows that it is in use.
+    makeCertificate(directory, 'node', 'authority', 'DNS:elsewhere.example');
+    await until(async () => {
+      await b.disconnect(a.name);
+      return !(await b.connect(a.name)) && log.has('tls_wrong_host');
+    }, log.describe);
+  });
 
-  test(
-    'a certificate that only peers trust replaces an expired one, and is not replaced by an expired one',
-    { skip: unlessSoak },
-    async (t) => {
-      const { directory, node, nodePaths } = makeCertificates(t);
-      makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
-      const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${directory}/stranger-authority.pem` });
-      makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
-      await until(() => b.connect(a.name), log.describe);
-      makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN, { days: 0 });
-      await until(() => log.has('tls_unreadable', { detail: /It is valid only from/ }), log.describe);
-    },
-  );
+  test('a certificate that only peers trust replaces an expired one, and is not replaced by an expired one', async (t) => {
+    const { directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN, { days: 0 });
+    const [a, b, log] = await startTwo(t, nodePaths, { ...node, ca: `${directory}/stranger-authority.pem` });
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
+    await until(() => b.connect(a.name), log.describe);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN, { days: 0 });
+    await until(() => log.has('tls_unreadable', { detail: /It is valid only from/ }), log.describe);
+  });
 
   test('the expiry of a CA is reported in advance', async (t) => {
     const { directory, nodePaths } = makeCertificates(t);
@@ -144,7 +127,7 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     assert.equal(reportedAfter(22), 'tls_expires: CN=between');
   });
 
-  test('an expired CA is logged, and is harmless if no certificate depends on it', { skip: unlessSoak }, async (t) => {
+  test('an expired CA is logged, and is harmless if no certificate depends on it', async (t) => {
     const { directory, node, nodePaths } = makeCertificates(t);
     makeChained(directory, 'expired');
     const [a, b, log] = await startTwo(t, nodePaths, node);
@@ -153,20 +136,16 @@ describe('certificates', { skip: skipWithoutOpenssl() }, () => {
     await until(() => b.connect(a.name), log.describe);
   });
 
-  test(
-    'extra PEM content that OpenSSL accepts is tolerated at startup and on renewal',
-    { skip: unlessSoak },
-    async (t) => {
-      const { directory, node, nodePaths } = makeCertificates(t);
-      makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
-      appendFileSync(nodePaths.cert, readFileSync(`${directory}/node.csr`));
-      const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
-      const ca = marked + readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
-      const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
-      makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN);
-      await until(() => b.connect(a.name), log.describe);
-    },
-  );
+  test('extra PEM content that OpenSSL accepts is tolerated at startup and on renewal', async (t) => {
+    const { directory, node, nodePaths } = makeCertificates(t);
+    makeCertificate(directory, 'node', 'stranger-authority', LOOPBACK_SAN);
+    appendFileSync(nodePaths.cert, readFileSync(`${directory}/node.csr`));
+    const marked = `\uFEFF${node.ca.replaceAll(' CERTIFICATE', ' TRUSTED CERTIFICATE')}`;
+    const ca = marked + readFileSync(`${directory}/stranger-authority.pem`, 'utf8');
+    const [a, b, log] = await startTwo(t, { ...nodePaths, ca }, node);
+    makeCertificate(directory, 'node', 'authority', LOOPBACK_SAN);
+    await until(() => b.connect(a.name), log.describe);
+  });
 
   test('mistakes in the TLS options are reported and never disable a check', async (t) => {
     const { node } = makeCertificates(t);

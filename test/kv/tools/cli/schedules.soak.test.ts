@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EXIT_CODES } from '../../../../kv/tools/cli/exit-codes.ts';
 import { until } from '../../../kit/wait.ts';
-import { unlessSoak } from '../../../kit/soak.ts';
 import { Machine } from './machine.ts';
 
 test('schedules are listed, run by hand, paused and resumed', async (context) => {
@@ -48,7 +47,7 @@ test('names and errors are printed with terminal control characters escaped', as
   assert.ok((JSON.parse(json?.stdout ?? '') as { name: string }[]).some((lock) => lock.name === name));
 });
 
-test('a schedule that no instance runs any more is shown as overdue', { skip: unlessSoak }, async (context) => {
+test('a schedule that no instance runs any more is shown as overdue', async (context) => {
   const machine = await Machine.create(context);
   const node = machine.start(['node', '1', '--cluster-size', '1']);
   await node.type(`const job = cron('left', '@daily', () => undefined); await cron.resume('left'); 'runs'`, /runs/);
