@@ -42,7 +42,7 @@ export interface Session {
 
 /** The work that a lane does besides its requests. */
 export interface Duty {
-  /** Whether an exchange is needed although no request waits. `mayWrite` is false while background work is held back. */
+  /** Whether an exchange is needed although no request waits. `mayWrite` is false during a backoff. */
   hasWork(mayWrite: boolean): boolean;
   /** The time until it has work. */
   readonly idleMs: number;
