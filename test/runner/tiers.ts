@@ -77,7 +77,6 @@ const SHARE_A_PROCESS: readonly string[] = [
   'kv/membership/',
   'kv/paxos/',
   'kv/storage/',
-  'kv/store/',
   'kv/tools/testing/',
   'runtime/codec/',
 ];
