@@ -1,5 +1,5 @@
 /**
- * Tests the `ttlMs` option, `kv.list` and `kv.watch`. The other functions of `kv` are tested in registers.unit.test.ts.
+ * Tests the `ttlMs` option, `kv.list` and `kv.watch`. The other functions of `kv` are tested in registers.int.test.ts.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
