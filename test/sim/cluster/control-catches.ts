@@ -76,10 +76,10 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'results-not-stored': by(1, /a call was applied twice/),
   'effects-before-write': by(26, LOST_STATE),
   'wakeups-not-adopted': by(95, /timer \d+ has not run/),
-  'pages-without-epoch': by(69, /the (?:history|events) of \w+ do(?:es)? not match|rows_replaced/),
-  'taken-not-stored': by(8, /the credit of \w+ was booked twice/),
+  'pages-without-epoch': by(62, /the (?:history|events) of \w+ do(?:es)? not match|rows_replaced/),
+  'taken-not-stored': by(10, /the credit of \w+ was booked twice/),
   'sends-survive-throw': by(2, /was rolled back, but has an entry/),
-  'prepared-delivered': by(2, /the credit of \w+ was booked twice|has only a credit/),
+  'prepared-delivered': by(1, /the credit of \w+ was booked twice|has only a credit/),
   'first-notice-trusted': by(16, /has overtaken/),
   'pages-not-swept': by(1, /the page .* is left/),
 
