@@ -53,7 +53,8 @@ export class ThreadLease {
     const ageMs = Math.max(0, leaseClock(this.#env) - event.systemMs);
     this.#deadline = new Deadline(this.#env, event.remainingMs - ageMs);
     this.#armTimer();
-    for (const hold of this.#holds) hold.onRenewed();
+    // An expired renewal confirms nothing. Waking every hold for it would make a thread that lags fall further behind.
+    if (this.remainingMs() > 0) for (const hold of this.#holds) hold.onRenewed();
   }
 
   /**
