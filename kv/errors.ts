@@ -28,7 +28,7 @@ export type StoreErrorCode =
   | 'no_method'
   | 'too_old'
   | 'cursor_too_old'
-  | 'rows_replaced'
+  | 'crashed'
   | 'key_reused'
   | 'state_too_new'
   | 'noconnection'

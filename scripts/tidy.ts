@@ -34,7 +34,7 @@ function forbid(name: string, pattern: RegExp, applies: (path: string) => boolea
 const LAYERS: Readonly<Record<string, string>> = {
   runtime: 'io term erlang codec transport dist process thread node',
   supervisors: 'start server registry state-machine supervisor task application',
-  kv: 'paxos servers calls storage membership bucket backends store coordination actors node tools index.ts',
+  kv: 'paxos servers calls storage membership bucket backends store coordination shards actors node tools index.ts',
 };
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
@@ -73,7 +73,7 @@ function checkRuntimeImport(line: string, path: string): string | undefined {
 function checkCoordinationImport(line: string, path: string): string | undefined {
   const target = importedPath(line, path);
   const allowed = [
-    /^(?:runtime|supervisors|kv\/(?:coordination|actors|servers|calls))\//,
+    /^(?:runtime|supervisors|kv\/(?:coordination|shards|actors|servers|calls))\//,
     /^kv\/(?:backends\/(?:registers|thread-registers|follower)|bucket\/names|store\/fence)\.ts$/,
     SHARED_MODULES,
   ];
@@ -129,7 +129,7 @@ const RULES: readonly Rule[] = [
     'list the exported names explicitly',
   ),
   { name: 'import-order', applies: (path) => directoryOf(path) in MAY_IMPORT, check: checkImport },
-  { name: 'backend', applies: (path) => /^kv\/(?:coordination|actors)\//.test(path), check: checkCoordinationImport },
+  { name: 'backend', applies: (path) => /^kv\/(?:coordination|shards|actors)\//.test(path), check: checkCoordinationImport },
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',

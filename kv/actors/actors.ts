@@ -1,12 +1,6 @@
 /**
  * Durable actors: objects with persistent state that any instance of the application can call (docs/guides/actors.md;
- * kv/paxos/PROTOCOL.md, 11).
- *
- * - An actor commits by writing its head (record.ts, writer.ts). Only the activation that has claimed it last can do
- *   that (ownership.ts).
- * - A host claims an actor only if the owner has released it or is no longer a member of the type (members.ts).
- * - A reply is sent after the write, and only while the host's lease is valid (committer.ts).
- * - The caller resends a call until its deadline (caller.ts), and the stored results make it run once (results.ts).
+ * kv/paxos/PROTOCOL.md, 11). This file is the public API. ARCHITECTURE.md describes the directories beside it.
  */
 import type { Pid } from '../../runtime/index.ts';
 import { currentSelf, currentEnv, refuseNextTurn, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
@@ -31,9 +25,9 @@ import { labelOf, OPEN, PID, PROBE, REPAIR } from './messages.ts';
 import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
 import type { ActorCallOptions, ActorSendOptions, ActorsOptions, Definition } from './options.ts';
 import { ClassProfile } from './profile.ts';
-import { actorIn, actorKey, assertActorKey } from './record.ts';
+import { assertActorKey } from './address.ts';
 import type { Repair } from './repair.ts';
-import { listKeys, scanStates, stateIn, type ActorKeysOptions } from './stored-actors.ts';
+import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './stored-actors.ts';
 import { createStub } from './stub.ts';
 import { traceRequest } from './tracing.ts';
 import { transactionInContext, type Probe } from './transaction.ts';
@@ -73,7 +67,7 @@ export interface Actors<A extends Actor> {
   parked(key?: string): Listing<ParkedMessage>;
   /** Gives a parked message all its attempts again. Resolves to false if it is not parked. Rejects like a call. */
   retry(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
-  /** Deletes a parked message. Resolves to false if it is not parked. Rejects like a call. */
+  /** Deletes a message, whether it is parked or not. Resolves to false if there is none. Rejects like a call. */
   discard(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
   /**
    * Yields the events that the actor has emitted, each once and in order, and then waits for more. It rejects with
@@ -148,7 +142,7 @@ export function actors<A extends Actor>(
     parked: (key) =>
       listing(() => {
         if (key !== undefined) assertActorKey(`${type}.parked`, key);
-        return (on) => listParked(on, type, key);
+        return (on) => listParked(channelAt(on, type).committed, key);
       }),
     retry: (message) => ownPromise(unpark(definition, 'retry', message)),
     discard: (message) => ownPromise(unpark(definition, 'discard', message)),
@@ -173,11 +167,12 @@ function register(at: Scheduler, definition: Definition): Registration {
   const registrations = registrationsAt.get(at) ?? new Map<string, Registration>();
   const { type } = definition;
   const profile = new ClassProfile(definition);
-  const registration = registrations.get(type) ?? { profile, supervisor: null };
+  const registration: Registration = registrations.get(type) ?? { profile, supervisor: null };
   registrationsAt.set(at, registrations.set(type, registration));
   registersAt(at).loadInsertStatement().catch(ignoreStoreError);
   if (!definition.host) return registration;
   registration.profile = profile;
+  registration.onReplaced?.();
   registration.supervisor ??= at.spawn((self) => superviseHost(self, registration));
   return registration;
 }
@@ -192,8 +187,8 @@ async function peek(
   key: string,
 ): Promise<{ state: unknown; cursor: string | null }> {
   assertActorKey(`${definition.type}.${name}`, key);
-  const head = await registersAt(currentScheduler()).read(actorKey(definition.type, key));
-  return { state: stateIn(new ClassProfile(definition), key, head), cursor: latestCursorIn(actorIn(head)) };
+  const head = await readHead(currentScheduler(), { type: definition.type, key });
+  return { state: stateIn(new ClassProfile(definition), key, head), cursor: latestCursorIn(head) };
 }
 
 async function unpark(
@@ -245,17 +240,14 @@ function call(
       key,
       method,
       args: encoded.ok ? encoded.value : unwrapChecked<never>(labelOf(definition.type, key, method), encoded),
-      ...(path && { path }),
-      ...(idempotencyKey !== undefined && { idempotencyKey }),
-      ...(firstSentAt !== undefined && { firstSentAt }),
-      ...(trace !== undefined && { trace }),
+      options: (path ?? idempotencyKey ?? trace) === undefined ? undefined : { path, idempotencyKey, firstSentAt, trace },
     };
     registrationOf(at, definition);
     const { caller } = channelAt(at, definition.type);
     const send = (): Promise<unknown> => caller.call(request, timeoutMs, signal);
     if (transaction === undefined) return send();
     const reply = closedGate()?.then(send) ?? send();
-    const probe: Probe = (steps) => caller.call({ key, method: PROBE, args: '', path: steps }, PROBE_MS);
+    const probe: Probe = (steps) => caller.call({ key, method: PROBE, args: '', options: { path: steps } }, PROBE_MS);
     return probeWhileAwaited(at, transaction, labelOf(definition.type, key), probe, reply);
   } catch (error) {
     return refuseNextTurn(currentEnv(), error);

@@ -99,10 +99,6 @@ export const ACTOR_ERRORS = {
     '<call> is read-only, so it cannot use <operation>. Await actors.send(key) to change an actor, or remove the method from readOnly. If a shared queue ran the job of another method, wrap that job with AsyncResource.bind.',
   ],
   actor_method_stuck: ['timeout', '<call> did not finish within <limit> ms.'],
-  actor_page_missing: [
-    'rows_replaced',
-    'The rows of <actor> were replaced while they were being read. If this persists, the store has lost some of them.',
-  ],
   actor_cursor_too_old: [
     'cursor_too_old',
     '<actor> no longer has the events that follow this cursor, or the cursor is that of another actor. Get its state and a new cursor from snapshot().',
@@ -115,7 +111,11 @@ export const ACTOR_ERRORS = {
     'invalid_value',
     "<operation>: options.transaction is connected to a database that does not have this node's data. Use the database of the option postgres.",
   ],
-  actor_claimed: ['lock_lost', 'Another activation has claimed <actor>.'],
+  actor_interrupted: ['stopped', 'The process of <actor> was killed while this method was running.'],
+  actor_crashed: [
+    'crashed',
+    'The instance exited, was killed or stayed blocked each time that this method ran. Look for an endless loop, an unhandled error or a lack of memory.',
+  ],
   actor_call_forgotten: ['too_old', '<call> may have run, but its result is no longer stored. It was not run again.'],
   actor_call_timeout: [
     'timeout',

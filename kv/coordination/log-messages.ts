@@ -30,6 +30,7 @@ export interface CoordinationLogFields {
   actor_late_change: { actor: string; isKept: boolean };
   actor_repaired: { actor: string; action: string; by: string };
   actor_timer_failed: Failure & { call: string; timer: string; retryMs: number };
+  actor_timer_parked: Failure & { call: string; timer: string; id: string; attempts: number; isSuspended: boolean };
   actor_message_failed: Failure & { call: string; id: string; retryMs: number };
   actor_message_waits: { call: string; id: string; detail: string };
   actor_message_parked: Failure & { call: string; id: string; attempts: number; isBlocking: boolean };
@@ -100,6 +101,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   actor_repaired: warn((f) => `${f.actor} was repaired by ${f.by}: ${f.action}.`),
   actor_timer_failed: warn(
     (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${withStack(f)}`,
+  ),
+  actor_timer_parked: error(
+    (f) =>
+      `Timer ${f.timer} for ${f.call} is listed as the parked message ${f.id} after ${f.attempts} attempts, and ${f.isSuspended ? 'waits until you retry or discard it' : 'is still retried'}. Its error: ${withStack(f)}`,
   ),
   actor_message_failed: warn(
     (f) => `${f.call} failed for message ${f.id} and is retried in ${f.retryMs} ms: ${withStack(f)}`,

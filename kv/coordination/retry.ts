@@ -7,6 +7,10 @@ import { isServiceExpected } from './lock-server/client.ts';
 const TRANSIENT_CODES: readonly string[] = ['no_quorum', 'unknown', 'timeout', 'overloaded', 'stopped', 'no_bucket'];
 const RETRY_MS = 100;
 
+export function isTransient(error: unknown): error is StoreError {
+  return error instanceof StoreError && TRANSIENT_CODES.includes(error.code);
+}
+
 /**
  * Calls `attempt` until it succeeds, the node stops or the signal aborts. The operation must be idempotent.
  * `isUncertain` tells it that an earlier attempt may have taken effect, or may still do so.
@@ -22,7 +26,7 @@ export function retryUntilAvailable<T>(
       try {
         return await attempt(uncertain !== null);
       } catch (error) {
-        if (!(error instanceof StoreError) || !TRANSIENT_CODES.includes(error.code)) throw error;
+        if (!isTransient(error)) throw error;
         if (error.outcome === 'unknown') uncertain = error;
         if (!isServiceExpected(at)) throw uncertain ?? error;
       }

@@ -14,7 +14,7 @@ import {
   type SortKey,
 } from '../../order.ts';
 import { assertItemSize } from '../item-size.ts';
-import type { Overlay, Rows } from './rows.ts';
+import { listRows, pageOfMap, withChanges, type ReadPage, type RowSource } from '../../shards/pages.ts';
 
 /** What a collection can use as a key. Numbers come first, followed by dates, strings and arrays. */
 export type RowKey = string | number | bigint | Date | readonly RowKey[];
@@ -50,7 +50,11 @@ export interface Collection<Key extends RowKey = RowKey, Value = unknown> {
 
 /** The rows as the running method sees them. The methods throw `invalid_value` outside a call. */
 export interface RowAccess {
-  readRows(operation: string): { readonly rows: Rows; readonly overlay: Overlay | null };
+  readRows(operation: string): {
+    readonly rows: RowSource;
+    /** The changes of the running call. */
+    readonly overlay: ReadonlyMap<SortKey, string | null> | null;
+  };
   writeRow(operation: string, key: SortKey, value: string | null): void;
 }
 
@@ -129,7 +133,10 @@ export class RowCollection<Key extends RowKey, Value> implements Collection<Key,
       if (after !== undefined) range = rangeAfter(range, this.#sortKeyOf(operation, after));
       const end = before === undefined ? range.to : this.#sortKeyOf(operation, before);
       if (end < range.to) range = { from: range.from, to: end };
-      const found = await rows.list(range, limit ?? UNLIMITED_MAX + 1, reverse, overlay && new Map(overlay));
+      const whole = { range, limit: limit ?? UNLIMITED_MAX + 1, isReverse: reverse };
+      const changes = overlay === null ? [] : [pageOfMap(overlay, whole)];
+      const read: ReadPage = (query) => withChanges(query, changes, rows.page);
+      const found = await listRows(read, whole);
       const isWhole = limit !== undefined || found.length <= UNLIMITED_MAX;
       assertArgument(operation, 'options.limit', isWhole, `given, because there are more than ${UNLIMITED_MAX} rows`);
       return found.map(([, row]) => {

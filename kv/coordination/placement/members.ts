@@ -1,6 +1,6 @@
 /**
- * The hosts of one actor type, and their shards. A host is a member while it holds the type's shared lock, so one lease
- * and one lock entry stand for all of its actors. A host process requests the lock once: after it has left, it never
+ * The hosts of one actor type. A host is a member while it holds the type's shared lock, so one lease
+ * and one lock entry stand for all of its shards. A host process requests the lock once: after it has left, it never
  * returns.
  */
 import { Exit, type Down, type Pid, type Self } from '../../../runtime/index.ts';
@@ -14,11 +14,12 @@ import { LOCK_BUCKET } from '../lock-server/messages.ts';
 import { lockKey, readQueue } from '../lock-server/queue.ts';
 import { registersAt } from '../registers.ts';
 import { ignoreStoreError } from '../retry.ts';
-import { assignShards, chooseByHash } from './choice.ts';
 
-interface Member {
+export interface Member {
   readonly pid: Pid;
-  /** `up` and `stopping` members are monitored. A `stopping` member takes no new actors. */
+  /** The highest version of state that it knows. It is 0 for a tool, which takes no share of the shards. */
+  version: number;
+  /** `up` and `stopping` members are monitored. A `stopping` member takes no new shards. */
   status: 'up' | 'stopping' | 'disconnected' | 'exited';
 }
 
@@ -28,17 +29,13 @@ const POLL_MS = 5000;
 const FRESH_MS = 200;
 const DEPARTED_MAX = 1000;
 
-const nameOf = ({ pid }: Member): string => pid.key;
-
 export class Members {
-  /** These functions are called after the members have changed. Shards change their hosts only then. */
+  /** These functions are called after the members have changed. */
   readonly listeners: Set<() => void> = new Set();
   readonly #self: Self;
   readonly #at: Scheduler;
   readonly #follower: Follower;
   #members = new Map<string, Member>();
-  /** The member that owns each shard. */
-  #owners: readonly Member[] = [];
   readonly #departed = new Set<string>();
   #readAtMs = -Infinity;
   /** Resolves when the members reflect the state that the follower has reported last. */
@@ -68,34 +65,8 @@ export class Members {
     return status === 'up' || status === 'stopping';
   }
 
-  /**
-   * The member that owns a shard. It need not be connected, so that hosts agree on the result however they are
-   * connected. While their views of the members differ, a shard can have two owners or none.
-   */
-  ownerOf(shard: number): Pid | null {
-    return this.#owners[shard]?.pid ?? null;
-  }
-
-  /** The shards that a host owns, in ascending order. */
-  shardsOf(host: Pid): number[] {
-    return this.#owners.flatMap(({ pid }, shard) => (pid.equals(host) ? [shard] : []));
-  }
-
-  /**
-   * The connected host that should activate the actors of a shard: its owner if possible. It is a stopping host only if
-   * `mayStop` is set.
-   */
-  place(shard: number, mayStop = false, except: ReadonlySet<string> | null = null): Pid | null {
-    const isEligible = ({ pid, status }: Member): boolean =>
-      (status === 'up' || (mayStop && status === 'stopping')) && except?.has(pid.key) !== true;
-    const owner = this.#owners[shard];
-    if (owner !== undefined && isEligible(owner)) return owner.pid;
-    return chooseByHash(String(shard), [...this.#members.values()].filter(isEligible), nameOf)?.pid ?? null;
-  }
-
-  /** Whether a member is left besides these, which are given by the keys of their pids. */
-  hasOtherThan(hosts: ReadonlySet<string>): boolean {
-    return [...this.#members.keys()].some((host) => !hosts.has(host));
+  get all(): Member[] {
+    return [...this.#members.values()];
   }
 
   /**
@@ -162,13 +133,14 @@ export class Members {
     const entries = queue.filter(({ lease }) => live.includes(lease));
     const before = this.#members;
     this.#members = new Map(entries.map(({ pid }) => [pid.key, before.get(pid.key) ?? this.#add(pid)]));
-    if (before.size === entries.length && entries.every(({ pid }) => before.has(pid.key))) return;
-    this.#owners = assignShards([...this.#members.values()], nameOf);
+    const isSame = before.size === entries.length && entries.every(({ pid, data }) => before.get(pid.key)?.version === data);
+    for (const { pid, data } of entries) (this.#members.get(pid.key) as Member).version = Number(data);
+    if (isSame) return;
     for (const listener of this.listeners) listener();
   }
 
   #add(pid: Pid): Member {
-    const member: Member = { pid, status: 'up' };
+    const member: Member = { pid, version: 0, status: 'up' };
     this.#monitor(member);
     return member;
   }

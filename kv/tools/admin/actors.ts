@@ -1,21 +1,28 @@
 /** What an operator can read of durable actors. It needs only the store. The functions reject with a `StoreError`. */
 import type { Atom } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
-import { MAIL, mailboxRange, positionInKey, type Address } from '../../actors/addresses.ts';
-import { readCommitted, type CommittedActor } from '../../actors/committed.ts';
-import { entryIn, idOf, type Entry, type Message } from '../../actors/entry.ts';
-import { ALL_TAKEN, exists, HEADS, stateVersionOf, type ActorTimer } from '../../actors/record.ts';
-import { contentsEtagOf, etagOf } from '../../actors/repair.ts';
-import { DELAYED, EVENTS, PARKED, RETRY, TASKS, type HeldMessage } from '../../actors/rows/ledger.ts';
-import type { Row } from '../../actors/rows/tree.ts';
-import { listGroups, listRegisters, rangeOf, selectorOf } from '../../backends/registers.ts';
+import type { Address } from '../../actors/address.ts';
+import { readEvents } from '../../actors/events/events.ts';
+import { messageIn, parcelsIn, type Message } from '../../actors/messages/message.ts';
+import { parkedIn } from '../../actors/messages/parked.ts';
+import { channelAt } from '../../actors/routing/channel.ts';
+import { rowsBelow } from '../../actors/rows/storage.ts';
+import { readHead } from '../../actors/state/stored-actors.ts';
+import { exists, stateVersionOf, type ActorTimer, type Head } from '../../actors/storage/head.ts';
+import { contentsEtagOf, etagOf } from '../../actors/storage/repair.ts';
+import { PARKED, QUEUES, storagePrefix, tagOf } from '../../actors/storage/row-keys.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
+import { MAILBOXES, Mailboxes } from '../../shards/mailboxes.ts';
+import { listRows as listFirstRows, scanRows, type RowSource } from '../../shards/pages.ts';
+import { MAPS, ownerOf } from '../../shards/shard-map.ts';
+import { listGroups, rangeOf, selectorOf } from '../../backends/registers.ts';
 import { liveEntries } from '../../coordination/lock-server/client.ts';
 import type { LiveEntry } from '../../coordination/lock-server/messages.ts';
 import { lockKey } from '../../coordination/lock-server/queue.ts';
 import { listLocks } from '../../coordination/locks/query.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { decodeKey, decodeValue } from '../../key.ts';
-import { ALL_KEYS, firstStringOf, rangeAfter, type KeyRange, type SortKey } from '../../order.ts';
+import { ALL_KEYS, firstStringOf, rangeAfter, rangeOfPrefix, type SortKey } from '../../order.ts';
 
 export interface ActorType {
   readonly type: string;
@@ -25,15 +32,14 @@ export interface ActorType {
 
 export interface InboxMessage {
   readonly id: string;
-  /** A message is `uncommitted` until its sender has confirmed it. */
-  readonly status: 'parked' | 'retrying' | 'delayed' | 'task' | 'waiting' | 'uncommitted';
+  readonly status: 'parked' | 'retrying' | 'delayed' | 'task' | 'waiting';
   readonly method: string;
   readonly args: unknown;
   readonly dueMs: number | null;
 }
 
 export interface InspectedActor extends Address {
-  /** Where it is active, or null. */
+  /** The node that has its shard, or null. */
   readonly node: string | null;
   readonly exists: boolean;
   /** Identifies the state, the timers and the rows together. */
@@ -45,7 +51,7 @@ export interface InspectedActor extends Address {
     readonly version: number;
     readonly etag: string;
   } | null;
-  readonly timers: readonly (Omit<ActorTimer, 'args'> & { readonly args: unknown })[];
+  readonly timers: readonly (Pick<ActorTimer, 'name' | 'method' | 'dueMs' | 'firstDueMs' | 'failures'> & { readonly args: unknown })[];
   readonly inbox: readonly InboxMessage[];
   /** Whether the inbox has more messages than those listed. */
   readonly hasMoreInbox: boolean;
@@ -58,16 +64,15 @@ export interface ActorRow {
 }
 
 const INBOX_MAX = 100;
-const ROWS_PER_READ = 256;
 
 export function hostsOf(at: Scheduler, type: string): Promise<readonly LiveEntry[]> {
   return liveEntries(at, lockKey('actors', 'actors', type));
 }
 
-/** The types that have a host, a stored actor or a message. */
+/** The types that have a host, or have been used. */
 export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
   const typeOf = (register: string): string => (decodeKey(register) as [Atom, Atom])[1].name;
-  const stored = [HEADS, MAIL].map((space) =>
+  const stored = [MAPS, MAILBOXES].map((space) =>
     listGroups(registersAt(at), rangeOf(selectorOf(space)), typeOf, (type) => rangeOf(selectorOf(space, type))),
   );
   const [locks, ...groups] = await Promise.all([listLocks('actors'), ...stored]);
@@ -76,82 +81,85 @@ export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
   return [...types].sort().map((type) => ({ type, hosts: hosts.get(type)?.map(({ node }) => node) ?? [] }));
 }
 
-export async function inspectActor(at: Scheduler, address: Address): Promise<InspectedActor> {
-  const hosts = await hostsOf(at, address.type);
-  return readCommitted(at, address, async (actor) => {
-    const { stored } = actor;
-    const inbox = await inboxOf(at, address, actor);
-    return {
-      ...address,
-      // The head of an actor whose node has crashed names that node until the next activation.
-      node: hosts.find(({ pid }) => pid.equals(stored?.owner))?.pid.node ?? null,
-      exists: stored !== null && exists(stored),
-      contentsEtag: stored === null ? '' : contentsEtagOf(stored, stored.rows),
-      state:
-        stored?.state == null
-          ? null
-          : {
-              value: decodeValue(stored.state),
-              bytes: stored.state.length,
-              version: stateVersionOf(stored),
-              etag: etagOf(stored),
-            },
-      timers: (stored?.timers ?? [])
-        .map((timer) => ({ ...timer, args: decodeValue(timer.args) }))
-        .sort((a, b) => a.dueMs - b.dueMs),
-      inbox: inbox.slice(0, INBOX_MAX),
-      hasMoreInbox: inbox.length > INBOX_MAX,
-    };
-  });
+/** Resolves to a function that names the node with the shard of an actor. */
+export async function locateActors(at: Scheduler, type: string): Promise<(key: string) => string | null> {
+  const [hosts, map] = await Promise.all([hostsOf(at, type), channelAt(at, type).router.map.read()]);
+  // The map names a node that has crashed until its log has been recovered.
+  return (key) => hosts.find(({ pid }) => pid.equals(ownerOf(map, shardOfActor(key))))?.pid.node ?? null;
 }
 
-/** Yields the rows of all collections with their positions, in order. Each page belongs to one commit. */
+export async function inspectActor(at: Scheduler, address: Address): Promise<InspectedActor> {
+  const [nodeOf, head] = await Promise.all([locateActors(at, address.type), readHead(at, address)]);
+  const inbox = await inboxOf(at, address, head);
+  const { state = null, timers = [] } = head ?? {};
+  return {
+    ...address,
+    node: nodeOf(address.key),
+    exists: head !== null && exists(head),
+    contentsEtag: head === null ? '' : contentsEtagOf(head),
+    state:
+      head === null || state === null
+        ? null
+        : { value: decodeValue(state), bytes: state.length, version: stateVersionOf(head), etag: etagOf(head) },
+    timers: timers
+      .map(({ name, method, args, dueMs, firstDueMs, failures }) => {
+        return { name, method, args: decodeValue(args), dueMs, firstDueMs, failures };
+      })
+      .sort((a, b) => a.dueMs - b.dueMs),
+    inbox: inbox.slice(0, INBOX_MAX),
+    hasMoreInbox: inbox.length > INBOX_MAX,
+  };
+}
+
+/** Yields the rows of all collections with their positions, in order. */
 export async function* listRows(
   at: Scheduler,
   address: Address,
   after: SortKey | null = null,
 ): AsyncGenerator<readonly [SortKey, ActorRow], void> {
-  for (let rest: KeyRange | null = after === null ? ALL_KEYS : rangeAfter(ALL_KEYS, after); rest !== null;) {
-    const range: KeyRange = rest;
-    const page: Row[] = await readCommitted(at, address, ({ rows }) => rows.list(range, ROWS_PER_READ));
-    for (const [sortKey, row] of page) {
-      const [key, value] = decodeValue(row) as [unknown, unknown];
-      yield [sortKey, { collection: firstStringOf(sortKey), key, value }];
-    }
-    rest = page.length < ROWS_PER_READ ? null : rangeAfter(range, (page.at(-1) as Row)[0]);
+  const { generation = 0 } = (await readHead(at, address))?.notes ?? {};
+  const { page } = rowsBelow(rowsOf(at, address), storagePrefix(tagOf(address.key), generation));
+  for await (const [sortKey, row] of scanRows(page, after === null ? ALL_KEYS : rangeAfter(ALL_KEYS, after))) {
+    const [key, value] = decodeValue(row) as [unknown, unknown];
+    yield [sortKey, { collection: firstStringOf(sortKey), key, value }];
   }
 }
 
 /** The newest events of an actor with their numbers, oldest first. */
-export function latestEvents(at: Scheduler, address: Address, count: number): Promise<(readonly [number, unknown])[]> {
-  return readCommitted(at, address, async ({ stored, ledger }) => {
-    const [, , next = 0] = stored?.notes?.events ?? [];
-    const rows = await EVENTS.list(ledger, count, EVENTS.keyOf(Math.max(0, next - count - 1)));
-    return rows.map(([, [, number, event]]) => [number, decodeValue(event)]);
-  });
+export async function latestEvents(at: Scheduler, address: Address, count: number): Promise<(readonly [number, unknown])[]> {
+  const [, , next = 0] = (await readHead(at, address))?.notes.events ?? [];
+  const rows = await readEvents(at, address, Math.max(0, next - count), next);
+  return rows.map(({ number, event }) => [number, decodeValue(event)]);
 }
 
-async function inboxOf(at: Scheduler, address: Address, { stored, ledger }: CommittedActor): Promise<InboxMessage[]> {
-  const inbox: InboxMessage[] = [];
-  const add = (id: string, status: InboxMessage['status'], { method, args, dueMs }: Message): number =>
-    inbox.push({ id, status, method, args: decodeValue(args), dueMs: dueMs ?? null });
-  const sections = [
-    ['parked', PARKED],
-    ['retrying', RETRY],
-    ['task', TASKS],
-    ['delayed', DELAYED],
-  ] as const;
-  for (const [status, section] of sections)
-    for (const [, message] of (await section.list(ledger, INBOX_MAX + 1)) as [string, HeldMessage][])
-      add(message.id, status, status === 'retrying' ? { ...message, dueMs: stored?.notes?.retryMs } : message);
-  const taken = new Map(stored?.taken?.map(([position, count]) => [idOf(position), count]));
-  for await (const register of listRegisters(registersAt(at), mailboxRange(address))) {
-    if (inbox.length > INBOX_MAX) break;
-    const [position, [messages, preparer]] = [positionInKey(register.key), entryIn(register) as Entry];
-    const first = taken.get(idOf(position)) ?? 0;
-    for (const [index, message] of messages.entries())
-      if (first !== ALL_TAKEN && index >= first)
-        add(idOf(position, index), preparer === null ? 'waiting' : 'uncommitted', message);
+function rowsOf(at: Scheduler, { type, key }: Address): RowSource {
+  const [{ committed }, shard] = [channelAt(at, type), shardOfActor(key)];
+  return { get: (row) => committed.get(shard, row), page: (query) => committed.page(shard, query) };
+}
+
+/** A message that moves on while the queues are read is listed once. */
+async function inboxOf(at: Scheduler, address: Address, head: Head | null): Promise<InboxMessage[]> {
+  const inbox = new Map<string, InboxMessage>();
+  const add = ({ id, method, args }: Message, status: InboxMessage['status'], dueMs: number | null): void => {
+    if (!inbox.has(id)) inbox.set(id, { id, status, method, args: decodeValue(args), dueMs });
+  };
+  const first = async (letter: string): Promise<string[]> => {
+    const query = { range: rangeOfPrefix(letter + tagOf(address.key)), limit: INBOX_MAX + 1 };
+    return head === null ? [] : (await listFirstRows(rowsOf(at, address).page, query)).map(([, row]) => row);
+  };
+  const [parked, queued, tasks, delayed] = await Promise.all([PARKED, QUEUES.inbox, QUEUES.tasks, QUEUES.delayed].map(first));
+  const [retrying, waiting] = [true, false].map((hasFailed) =>
+    queued?.map(messageIn).filter(({ retryMs }) => (retryMs !== undefined) === hasFailed),
+  );
+  for (const message of retrying ?? []) add(message, 'retrying', message.retryMs ?? null);
+  for (const row of parked ?? []) add(parkedIn(row).message, 'parked', null);
+  for (const task of tasks?.map(messageIn) ?? []) add(task, 'task', task.retryMs ?? task.sentMs);
+  for (const message of delayed?.map(messageIn) ?? []) add(message, 'delayed', message.sentMs);
+  for (const message of waiting ?? []) add(message, 'waiting', null);
+  for await (const [, { bytes }] of new Mailboxes(registersAt(at), address.type).entriesOf(shardOfActor(address.key))) {
+    if (inbox.size > INBOX_MAX) break;
+    for (const [, key, isDelayed, row] of parcelsIn(bytes)[1])
+      if (key === address.key) add(messageIn(row), 'waiting', isDelayed ? messageIn(row).sentMs : null);
   }
-  return inbox;
+  return [...inbox.values()];
 }

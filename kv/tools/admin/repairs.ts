@@ -1,28 +1,33 @@
 /**
- * An operator's changes of an actor. An active actor makes the change in its own turn. The head of any other actor is
- * swapped at its version, which fences the repair like a claim, and works while the application is down.
+ * An operator's changes of an actor. Its host makes the change in the actor's turn. While the application is down, the
+ * tool acquires the actor's shard itself.
  */
 import type { Scheduler } from '../../../runtime/internal.ts';
-import { wakeupKey, type Address, type Serial } from '../../actors/addresses.ts';
-import { channelAt } from '../../actors/channels.ts';
-import { encodeState } from '../../actors/encode-state.ts';
-import { hasFields } from '../../actors/fields.ts';
-import { labelOf, REPAIR, WAKE } from '../../actors/messages.ts';
-import { actorIn, actorKey, ActorRecord, encodeActor, type StoredActor } from '../../actors/record.ts';
-import { planRepair, type Repair } from '../../actors/repair.ts';
-import { GARBAGE } from '../../actors/rows/ledger.ts';
-import { isPageMissing, Pages } from '../../actors/rows/pages.ts';
-import { create } from '../../actors/side-registers.ts';
+import { labelOf, type Address } from '../../actors/address.ts';
+import { REPAIR } from '../../actors/calls/call.ts';
+import { withShards } from '../../actors/hosting/offline.ts';
+import { Intake } from '../../actors/messages/intake.ts';
+import { channelAt } from '../../actors/routing/channel.ts';
+import { encodeState } from '../../actors/state/encode-state.ts';
+import { hasFields } from '../../actors/state/fields.ts';
+import { readHead } from '../../actors/state/stored-actors.ts';
+import type { ActorRecord } from '../../actors/storage/record.ts';
+import { planRepair, type Repair } from '../../actors/storage/repair.ts';
 import { bytesOf } from '../../backends/registers.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { decodeValue } from '../../key.ts';
+import { Mailboxes } from '../../shards/mailboxes.ts';
 import { pause } from '../../waiting.ts';
 import { hostsOf } from './actors.ts';
 import { adminError } from './error-messages.ts';
 
+type OperatorRepair = Repair & { readonly by: string };
+
 const CALL_MS = 30_000;
-const WAKE_MS = 2000;
 const HOSTS_POLL_MS = 500;
+/** The next host logs this many of the repairs that were made without it. */
+const LOGGED_MAX = 10;
 
 /** Rejects with what the method throws, and otherwise like a call of a stub. */
 export function callActor(
@@ -30,8 +35,9 @@ export function callActor(
   { type, key }: Address,
   method: string,
   args: readonly unknown[],
+  signal?: AbortSignal,
 ): Promise<unknown> {
-  return channelAt(at, type).caller.call({ key, method, args: bytesOf(args) }, CALL_MS);
+  return channelAt(at, type).caller.call({ key, method, args: bytesOf(args) }, CALL_MS, signal);
 }
 
 /** @throws `invalid_value` if the state cannot be stored */
@@ -42,69 +48,54 @@ export function replacement({ type, key }: Address, state: unknown, etag: string
 const holdsObject = (state: string | null): boolean => hasFields(decodeValue(state));
 
 /** Resolves to false if the repair does not apply. Rejects with a `StoreError`. */
-export async function repairActor(
-  at: Scheduler,
-  address: Address,
-  repair: Repair & { readonly by: string },
-): Promise<boolean> {
-  for (;;) {
-    const head = await registersAt(at).read(actorKey(address.type, address.key));
-    const stored = actorIn(head);
-    if (stored === null) return false;
-    if (repair.kind === 'replace' && holdsObject(stored.state) && !holdsObject(repair.state))
-      throw adminError('state_not_object', {});
-    if ((await hostsOf(at, address.type)).some(({ pid }) => pid.equals(stored.owner))) {
-      const result = await whileHosted(at, address.type, callActor(at, address, REPAIR, [repair]));
-      if (result === null) continue;
-      return result as boolean;
-    }
-    const result = await repairAsleep(at, address, stored, head.version, repair).catch(async (error: unknown) => {
-      const { version } = await registersAt(at).read(actorKey(address.type, address.key));
-      return isPageMissing(error) && version !== head.version ? ('claimed' as const) : Promise.reject(error as Error);
-    });
-    if (result !== 'claimed') return result;
+export async function repairActor(at: Scheduler, address: Address, repair: OperatorRepair): Promise<boolean> {
+  if (repair.kind === 'replace' && !holdsObject(repair.state) && holdsObject((await readHead(at, address))?.state ?? null))
+    throw adminError('state_not_object', {});
+  for (; ; await pause(at.env, HOSTS_POLL_MS)) {
+    const result = await ((await isHosted(at, address)) ? repairOnHost : repairOffline)(at, address, repair);
+    if (result !== null) return result;
   }
 }
 
+/** Another tool is a member too, but serves no calls. */
+async function isHosted(at: Scheduler, { type }: Address): Promise<boolean> {
+  return (await hostsOf(at, type)).some(({ data }) => data !== 0);
+}
+
 /** Resolves to null if the last host has gone first. A host that has crashed is listed until its lease has expired. */
-async function whileHosted(at: Scheduler, type: string, call: Promise<unknown>): Promise<unknown> {
+function repairOnHost(at: Scheduler, address: Address, repair: OperatorRepair): Promise<boolean | null> {
   const ended = new AbortController();
   const untilUnhosted = async (): Promise<null> => {
     do await pause(at.env, HOSTS_POLL_MS, ended.signal);
-    while (!ended.signal.aborted && (await hostsOf(at, type)).length > 0);
+    while (!ended.signal.aborted && (await isHosted(at, address)));
     return null;
   };
+  const call = callActor(at, address, REPAIR, [repair], ended.signal) as Promise<boolean>;
   return Promise.race([call, untilUnhosted()]).finally(() => ended.abort());
 }
 
-/** Leaves the garbage, the marks and the log line to the next host, and wakes the actor for that. */
-async function repairAsleep(
-  at: Scheduler,
-  address: Address,
-  stored: StoredActor,
-  version: number,
-  repair: Repair & { readonly by: string },
-): Promise<boolean | 'claimed'> {
-  const record = new ActorRecord(new Pages(at, address), stored);
-  const apply = await planRepair(record, repair);
-  if (apply === null) return false;
-  apply();
-  const { notes } = record;
-  const nowMs = Math.ceil(at.env.systemTime());
-  // An activation numbers its serials from 1.
-  const serial: Serial = [version, 0];
-  for (const { root } of record.dropped) if (root !== null) GARBAGE.add(record.ledger, serial, [[], [root]]);
-  notes.choresMs = nowMs;
-  notes.repairs = [...(notes.repairs ?? []).slice(-9), [repair.kind, repair.by]];
-  record.touch(nowMs);
-  const wakeup = wakeupKey(address, [nowMs, ...serial]);
-  await create(registersAt(at), wakeup, bytesOf(0));
-  const bytes = encodeActor(record.toStored(stored.owner, nowMs));
-  if (!(await registersAt(at).swap(actorKey(address.type, address.key), version, bytes)).isWritten) return 'claimed';
-  // The hosts find the wake-up by themselves too, but only within a minute.
-  if ((await hostsOf(at, address.type).catch(() => [])).length > 0)
-    await channelAt(at, address.type)
-      .caller.call({ key: address.key, method: WAKE, args: wakeup }, WAKE_MS)
-      .catch(() => null);
-  return true;
+/** Resolves to null if the shard has another owner. */
+function repairOffline(at: Scheduler, { type, key }: Address, repair: OperatorRepair): Promise<boolean | null> {
+  return withShards(at, type, [shardOfActor(key)], async (store, shards) => {
+    const shard = shards.get(shardOfActor(key));
+    if (shard === undefined) return null;
+    const records = new Map<string, ActorRecord>();
+    const load = async (one: string): Promise<boolean> => {
+      if (!records.has(one)) records.set(one, await store.load(shard, one));
+      return true;
+    };
+    // The message may still be in the mailbox.
+    if (repair.kind === 'discard') {
+      const mailboxes = new Mailboxes(registersAt(at), type);
+      await new Intake({ store, mailboxes, find: (one) => records.get(one), load, persist: (run) => run() }, shard, () => true).drain();
+    }
+    await load(key);
+    const record = records.get(key) as ActorRecord;
+    const apply = await planRepair(record, repair);
+    if (apply === null) return false;
+    apply();
+    record.notes.repairs = [...(record.notes.repairs ?? []), [repair.kind, repair.by] as const].slice(-LOGGED_MAX);
+    record.touch();
+    return true;
+  });
 }

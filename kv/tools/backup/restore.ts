@@ -4,9 +4,6 @@
  */
 import { termToText } from '../../../runtime/internal.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
-import { ACTOR_PREFIX, actorIn, exists, nextDueMs, type StoredActor } from '../../actors/record.ts';
-import { MAIL, WAKEUP_PREFIX } from '../../actors/addresses.ts';
-import { prefixOf } from '../../backends/registers.ts';
 import { liveCell } from '../../bucket/operations/lifetime.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
 import { RESTORE_MARKER } from '../../restore-marker.ts';
@@ -41,7 +38,6 @@ export interface RestoreTarget {
 const TIMEOUT_MS = 30_000;
 /** Versions follow the clock in microseconds, and Postgres sets them up to this far ahead of it. */
 const VERSION_MARGIN_MS = 60_000;
-const MAIL_PREFIX = prefixOf(MAIL);
 
 const asOutcome = plainStyle((outcome) => outcome);
 
@@ -57,21 +53,13 @@ export async function restoreBackup(backup: Backup, target: RestoreTarget): Prom
     counts[result] += 1;
     target.onProgress(counts.restored + counts.expired + counts.conflicting);
   };
-  let [hasChildren, hasActors] = [false, false];
+  let hasChildren = false;
   await forEachEntry(backup, async (entry) => {
     hasChildren ||= entry.parent !== null;
-    hasActors ||= isIn(entry, ACTOR_PREFIX) || isIn(entry, MAIL_PREFIX);
-    if (entry.parent === null && !isIn(entry, MAIL_PREFIX))
+    if (entry.parent === null)
       count(isExpired(entry) ? 'expired' : await create(entry, null, signal));
   });
   if (hasChildren) await restoreChildren(backup, count, isExpired, signal);
-  // Messages and wake-ups come last. Otherwise a host could wake an actor, whose empty head would block the restored
-  // one.
-  if (hasActors)
-    await forEachEntry(backup, async (entry) => {
-      if (isIn(entry, MAIL_PREFIX)) count(await create(entry, null, signal));
-      else if (isIn(entry, ACTOR_PREFIX)) await createWakeup(entry, signal);
-    });
   const version = versionOf(await readCell(marker.bucket, marker.key, signal));
   await write(marker.bucket, { kind: 'swap', key: marker.key, version, value: null, timeoutMs: TIMEOUT_MS }, signal);
   return counts;
@@ -83,8 +71,6 @@ function versionAbove({ createdAt, highestVersion = 0 }: Backup): number {
   const sinceMs = Math.max(0, nowMs - Date.parse(createdAt));
   return Math.ceil(Math.max(1000 * nowMs, highestVersion + 1000 * sinceMs)) + 1000 * VERSION_MARGIN_MS;
 }
-
-const isIn = ({ bucket, key }: BackupEntry, prefix: Key): boolean => bucket === LOCK_BUCKET && key.startsWith(prefix);
 
 async function restoreChildren(
   backup: Backup,
@@ -144,17 +130,6 @@ async function create(entry: BackupEntry, parent: Cell | null, signal: AbortSign
     signal,
   );
   return outcome.kind === 'applied' || matches(outcome.cell, entry) ? 'restored' : 'conflicting';
-}
-
-/**
- * Wakes a restored actor once, if anything is pending. It then creates the wake-up that it needs. An actor that was
- * active without having stored anything is woken too, because only its release deletes its head.
- */
-async function createWakeup(actor: BackupEntry, signal: AbortSignal): Promise<void> {
-  const stored = actorIn({ bytes: actor.value }) as StoredActor;
-  const dueMs = stored.owner !== null && !exists(stored) ? 0 : nextDueMs(stored);
-  const key = WAKEUP_PREFIX + actor.key.slice(ACTOR_PREFIX.length);
-  if (dueMs !== Infinity) await create({ ...actor, key, value: termToText(dueMs) }, null, signal);
 }
 
 /**

@@ -1,5 +1,4 @@
 /** The keys of a store at one moment, and which of them belong in a backup. */
-import { HOSTS, WAKEUP_PREFIX } from '../../actors/addresses.ts';
 import { prefixOf } from '../../backends/registers.ts';
 import { LEASE_PREFIX } from '../../coordination/leases/lease.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
@@ -30,12 +29,10 @@ export interface ArchivedStore {
   raiseVersions(buckets: readonly string[], version: number): Promise<number>;
 }
 
-/** Locks, leases, hosts and the cookie end with their store. A restore derives the wake-ups from the actors. */
+/** Locks, leases and the cookie end with their store. */
 const OMITTED_PREFIXES = [
   lockPrefix(),
   LEASE_PREFIX,
-  WAKEUP_PREFIX,
-  prefixOf(HOSTS),
   prefixOf('$node'),
   prefixOf('$sweep'),
 ];

@@ -6,7 +6,9 @@ import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/addresses.ts';
 import { listParked, type ParkedMessage } from '../../actors/mail/parked.ts';
 import { labelOf } from '../../actors/messages.ts';
-import { actorIn, assertActorKey, HEAD_BYTES, stateVersionOf, type StoredActor } from '../../actors/record.ts';
+import { assertActorKey } from '../../actors/address.ts';
+import { channelAt } from '../../actors/routing/channel.ts';
+import { EXISTS_BYTES, headIn, stateVersionOf, type Head } from '../../actors/storage/head.ts';
 import type { Repair } from '../../actors/repair.ts';
 import { headsOf } from '../../actors/stored-actors.ts';
 import { StoreError } from '../../errors.ts';
@@ -36,15 +38,15 @@ const ACTIONS: Readonly<Record<string, Action>> = {
       );
   },
   'actors list': (at, { json: isJson, after, limit }, { type, key: prefix }) =>
-    printEach(headsOf(at, type, { prefix, after }, HEAD_BYTES), limit, ([key]) => (isJson ? json({ key }) : key)),
+    printEach(headsOf(at, type, { prefix, after }, EXISTS_BYTES), limit, ([key]) => (isJson ? json({ key }) : key)),
   'actors export': (at, { after, limit }, { type, key: prefix }) =>
     printEach(headsOf(at, type, { prefix, after }, Infinity), limit, ([key, head]) => {
-      const stored = actorIn(head) as StoredActor;
+      const stored = headIn(head) as Head;
       return json({ key, stateVersion: stateVersionOf(stored), state: decodeValue(stored.state) });
     }),
   async 'actors show'(at, command, address) {
     const actor = await inspectActor(at, address);
-    if (!actor.exists && actor.node === null && actor.inbox.length === 0)
+    if (!actor.exists && actor.inbox.length === 0)
       throw refused(`${labelOf(address.type, address.key)} does not exist.`);
     if (command.json) printJson(toJson(actor));
     else printLines(describeActor(actor));
@@ -84,7 +86,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     const [type, key] = command.args;
     async function* all(): AsyncGenerator<ParkedMessage & { readonly type: string }> {
       for (const one of type === undefined ? await listActorTypes(at) : [{ type }])
-        for await (const message of listParked(at, one.type, key)) yield { type: one.type, ...message };
+        for await (const message of listParked(channelAt(at, one.type).committed, key)) yield { type: one.type, ...message };
     }
     const count = await printEach(all(), command.limit, (message) => {
       const error = messageOf(message.error);
@@ -125,7 +127,7 @@ function checkedArgument(text: string): string {
 
 function unpark(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {
   const id = (command.args[2] ?? '').trim().toLowerCase();
-  return repair(at, command, address, { kind, id }, `has no parked message ${id}`);
+  return repair(at, command, address, { kind, id }, `has no ${kind === 'retry' ? 'parked ' : ''}message ${id}`);
 }
 
 async function repair(
@@ -159,7 +161,7 @@ function userName(): string {
 
 function describeActor({ type, key, node, state, timers, inbox, hasMoreInbox }: InspectedActor): string[] {
   return [
-    `${labelOf(type, key)}: ${node === null ? 'asleep' : `active on ${node}`}`,
+    `${labelOf(type, key)}: ${node === null ? 'not hosted' : `hosted by ${node}`}`,
     ...(state === null
       ? ['no stored state']
       : [

@@ -2,11 +2,12 @@
 import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/addresses.ts';
 import { listParked, type ParkedMessage } from '../../actors/mail/parked.ts';
-import { actorIn, actorKey, HEAD_BYTES, isActorKey } from '../../actors/record.ts';
-import { headsOf } from '../../actors/stored-actors.ts';
-import { registersAt } from '../../coordination/registers.ts';
+import { isActorKey } from '../../actors/address.ts';
+import { channelAt } from '../../actors/routing/channel.ts';
+import { EXISTS_BYTES } from '../../actors/storage/head.ts';
+import { headsOf, readHead } from '../../actors/stored-actors.ts';
 import { decodeValue } from '../../key.ts';
-import { hostsOf, inspectActor, latestEvents, listRows } from '../admin/actors.ts';
+import { inspectActor, latestEvents, listRows, locateActors } from '../admin/actors.ts';
 import { toJson } from '../admin/json.ts';
 import type { ListedActor, ObservedActor, ObservedParked, ObservedRow, Paged } from './api-types.ts';
 import { causesOf } from './event-log.ts';
@@ -29,16 +30,14 @@ export async function findActors(
   signal: AbortSignal,
 ): Promise<Paged<ListedActor>> {
   if (!isActorKey(search.find)) return { shown: [], next: null };
-  const hosts = await hostsOf(at, type);
+  const nodeOf = await locateActors(at, type);
   const { shown, next } = await searchPage(search, ({ prefix, after }) =>
-    headsOf(at, type, { prefix, after: after as string | undefined, signal }, HEAD_BYTES),
+    headsOf(at, type, { prefix, after: after as string | undefined, signal }, EXISTS_BYTES),
   );
   const listed = async (key: string): Promise<ListedActor> => {
-    const { owner = null, state = null, timers = [] } = actorIn(await registersAt(at).read(actorKey(type, key))) ?? {};
-    // The head of an actor whose node has crashed names that node until the next activation.
-    const node = hosts.find(({ pid }) => pid.equals(owner))?.pid.node ?? null;
+    const { state = null, timers = [] } = (await readHead(at, { type, key })) ?? {};
     const line = state === null ? null : lineOf(decodeValue(state), STATE_CHARACTERS);
-    return { type, id: keyId(key), key: describeName(key), node, state: line, timers: timers.length };
+    return { type, id: keyId(key), key: describeName(key), node: nodeOf(key), state: line, timers: timers.length };
   };
   return { shown: await Promise.all(shown.map(([key]) => listed(key as string))), next };
 }
@@ -84,7 +83,7 @@ export async function observeParked(at: Scheduler, type: string, cursor: string)
   const from = Number(cursor) || 0;
   async function* rest(): AsyncGenerator<ParkedMessage> {
     let position = 0;
-    for await (const message of listParked(at, type)) if (position++ >= from) yield message;
+    for await (const message of listParked(channelAt(at, type).committed)) if (position++ >= from) yield message;
   }
   const { shown, next } = await firstPage(rest(), () => String(from + PAGE_SIZE));
   const messages = shown.map(({ key, id, method, args, error, attempts, parkedAt, isBlocking }) => {

@@ -1,0 +1,272 @@
+/** An actor in memory: its record, its queue of calls, and the parts that few actors need, which are created late. */
+import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
+import { innerOf, type LocalProcess, type Scheduler, type Timer } from '../../../runtime/internal.ts';
+import { log } from '../../coordination/log-messages.ts';
+import type { StoreError } from '../../errors.ts';
+import { decodeValue } from '../../key.ts';
+import { labelOf } from '../address.ts';
+import { PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall } from '../calls/call.ts';
+import { cycleError, followProbe, type ProbedActor } from '../calls/cycles.ts';
+import { runReader } from '../calls/readers.ts';
+import { Runner } from '../calls/runner.ts';
+import { actorError } from '../error-messages.ts';
+import type { Outgoing } from '../messages/message.ts';
+import { Tasks } from '../messages/tasks.ts';
+import type { Definition } from '../options.ts';
+import { failed, returned } from '../outcome.ts';
+import { Storage } from '../rows/storage.ts';
+import { timerBytes } from '../state/encode-state.ts';
+import { ActorInstance } from '../state/instance.ts';
+import type { ClassProfile } from '../state/profile.ts';
+import type { Transaction } from '../state/transaction.ts';
+import type { ActorRecord } from '../storage/record.ts';
+import { planRepair, type Repair } from '../storage/repair.ts';
+import type { Capacity, Resident } from './capacity.ts';
+import type { HostedShard } from './hosted-shard.ts';
+import { ActivationInfo } from './inspection.ts';
+import type { Quarantine } from './quarantine.ts';
+import { Turns, type TurnTaker } from './turns.ts';
+
+export interface ActivationHost {
+  readonly at: Scheduler;
+  readonly process: LocalProcess;
+  readonly profile: ClassProfile;
+  readonly capacity: Capacity;
+  send(outgoing: Outgoing): void;
+  /** Returns whether actors must wait for a commit. If so, it resumes the turns afterward. */
+  holdsBack(turns: Turns): boolean;
+  onTaskDue(): void;
+  onEnded(activation: Activation): void;
+}
+
+export class Activation implements Resident, TurnTaker, ProbedActor {
+  readonly at: Scheduler;
+  readonly record: ActorRecord;
+  readonly shard: HostedShard;
+  readonly turns: Turns = new Turns(this);
+  readonly #host: ActivationHost;
+  #runner: Runner | null = null;
+  #storage: Storage | null = null;
+  #tasks: Tasks | null = null;
+  /** The number of promises in `track`, and the names in `runOnce`. */
+  #tracked = 0;
+  #names: Set<string> | null = null;
+  #usedAtMs: number;
+  #idle: Timer | null = null;
+  #status: 'staying' | 'retiring' | 'ended' = 'staying';
+
+  constructor(host: ActivationHost, shard: HostedShard, record: ActorRecord) {
+    this.#host = host;
+    this.at = host.at;
+    this.shard = shard;
+    this.record = record;
+    this.#usedAtMs = host.at.env.now();
+    this.#retireWhenIdle();
+  }
+
+  get definition(): Definition {
+    return (this.#runner?.instance.profile ?? this.#host.profile).definition;
+  }
+
+  get quarantine(): Quarantine {
+    return this.shard.quarantine;
+  }
+
+  /** The actor gets a new object and a new process when its process has been killed. */
+  get runner(): Runner {
+    return this.#runner?.self.alive === true ? this.#runner : (this.#runner = this.#createRunner());
+  }
+
+  get pid(): Pid | null {
+    return this.#runner?.self.alive === true ? this.#runner.self.pid : null;
+  }
+
+  get storage(): Storage {
+    return (this.#storage ??= new Storage(this.record));
+  }
+
+  get tasks(): Tasks {
+    return (this.#tasks ??= new Tasks(this, () => this.#host.onTaskDue()));
+  }
+
+  get hasOnlyRunningTasks(): boolean {
+    return this.#tasks?.isBusy === true;
+  }
+
+  get running(): Transaction | null {
+    return this.#runner?.instance.transaction ?? null;
+  }
+
+  get isPinned(): boolean {
+    return (this.#storage?.snapshots.size ?? 0) > 0;
+  }
+
+  enqueue(call: ActorCall): void {
+    const { method } = call;
+    if (method === PROBE) return void this.#answerProbe(call);
+    const isReader = this.definition.readOnly.has(method);
+    // A read-only method needs a turn only to open the actor.
+    const refusal = isReader && this.runner.instance.isOpen ? null : this.#refusalOf(call);
+    if (refusal !== null) return call.reply(refused(refusal));
+    if (isReader) return this.track(this.#read(call));
+    if (method === REPAIR) this.#interruptIfDiscarded(call);
+    if (call.idempotencyKey !== undefined) this.runner.keys.prefetch(call);
+    this.turns.calls.add(call);
+    this.turns.resume();
+  }
+
+  findQueued(matches: (call: ActorCall) => boolean): ActorCall | undefined {
+    for (const call of this.turns.calls) if (matches(call)) return call;
+    return undefined;
+  }
+
+  refuseQueued(call: ActorCall, error: StoreError): void {
+    if (this.turns.calls.delete(call)) call.reply(refused(error));
+  }
+
+  /** The actor stays in memory, and its shard stays on this host, until the work has ended. */
+  track(work: Promise<unknown>): void {
+    this.#tracked += 1;
+    this.shard.track(work, this.#onTrackedEnd);
+  }
+
+  runOnce(name: string, work: () => Promise<void>): void {
+    const names = (this.#names ??= new Set());
+    if (!names.has(name)) this.track((names.add(name), work().then(() => names.delete(name))));
+  }
+
+  /** Leaves memory as soon as nothing is left to do. */
+  retire(): void {
+    if (this.#status === 'staying') this.#status = 'retiring';
+    this.#endIfRetired();
+  }
+
+  /** Leaves memory at once. Nothing may be running, unless the host has ended. */
+  end(): void {
+    this.#status = 'ended';
+    if (this.#idle !== null) this.at.timers.drop(this.#idle);
+    this.#runner?.end(Exit.normal);
+    for (const call of this.turns.calls) call.reply(RETRY);
+    this.turns.calls.clear();
+    this.#host.onEnded(this);
+  }
+
+  /** Stores what the next activation would not arrive at. It must precede a planned `end`. */
+  prepareEnd(): void {
+    if (this.pid === null) return;
+    this.runner.instance.undoLateChanges();
+    this.runner.instance.storeRandomValues(true);
+  }
+
+  mayStart({ path }: ActorCall): boolean {
+    return this.shard.status === 'serving' || path !== undefined;
+  }
+
+  mustWait(): boolean {
+    return this.#status === 'ended' || this.#host.holdsBack(this.turns);
+  }
+
+  beforeTurns(): void {
+    if (this.pid !== null) this.runner.instance.undoLateChanges();
+  }
+
+  afterTurn(): void {
+    this.record.rows.endTransaction();
+  }
+
+  answer(call: ActorCall): unknown {
+    if (call.deadlineMs <= (this.#usedAtMs = this.at.env.now())) return call.reply(RETRY);
+    const answer = call.method === REPAIR ? this.#repair(call) : this.runner.answer(call);
+    return answer instanceof Promise ? answer.then((one) => this.#reply(call, one)) : this.#reply(call, answer);
+  }
+
+  onRest(): void {
+    if (this.#status === 'ended') return;
+    const { record } = this;
+    const stateBytes = Math.max(this.#runner?.instance.stateBytes ?? 0, record.state?.length ?? 0);
+    this.#host.capacity.onUsed(this, stateBytes, record.bytes + timerBytes(record.timers));
+    this.#endIfRetired();
+  }
+
+  readonly #onTrackedEnd = (): void => {
+    this.#tracked -= 1;
+    this.#usedAtMs = this.at.env.now();
+    this.onRest();
+  };
+
+  /** No reply reveals a change that is not durable. */
+  #reply(call: ActorCall, answer: ActorAnswer): void {
+    const { record } = this;
+    if (typeof answer === 'string' && record.group === record.rows.group) record.rows.reserve(answer.length);
+    record.rows.after(record.group, () => call.reply(answer));
+  }
+
+  async #read(call: ActorCall): Promise<void> {
+    const { runner } = this;
+    const outcome = await runReader(this, runner.invocationOf(call));
+    call.reply(!runner.self.alive && outcome === runner.interrupted() ? RETRY : outcome);
+  }
+
+  async #answerProbe(probe: ActorCall): Promise<void> {
+    const cycle = await followProbe(this, probe.path ?? [], this.at.env.systemTime());
+    probe.reply(cycle === null ? returned(PROBE, null) : failed(cycle));
+  }
+
+  #refusalOf({ key, method, path }: ActorCall): StoreError | null {
+    const { type, queueMax: limit } = this.definition;
+    const start = path?.findIndex((step) => step.callId === this.running?.callId) ?? -1;
+    if (path !== undefined && start !== -1) return cycleError([...path.slice(start), { label: labelOf(type, key, method) }]);
+    if (this.turns.calls.size < limit || method === REPAIR) return null;
+    return actorError('actor_overloaded', 'not-applied', { actor: labelOf(type, key), limit });
+  }
+
+  /** A message that hangs would otherwise keep the turn that its discarding needs. */
+  #interruptIfDiscarded({ args }: ActorCall): void {
+    const [repair] = decodeValue(args) as [Repair];
+    if (repair.kind === 'discard' && repair.id === this.#runner?.messageId) this.#runner.end(Exit.killed);
+  }
+
+  #repair(call: ActorCall): ActorAnswer | Promise<ActorAnswer> {
+    const { at, record, runner } = this;
+    return runner.once(call, async (finish) => {
+      const [repair] = decodeValue(call.args) as [Repair];
+      const { kind, by } = repair;
+      const apply = await planRepair(record, repair);
+      if (apply === null) return finish(returned(REPAIR, false));
+      apply();
+      record.touch();
+      if (repair.kind === 'discard') this.#tasks?.onDiscarded(repair.id);
+      if (kind === 'replace' || kind === 'destroy') this.runner.instance.close();
+      if (by !== undefined) log(at, { code: 'actor_repaired', actor: runner.instance.label, action: kind, by });
+      return finish(returned(REPAIR, true));
+    });
+  }
+
+  #createRunner(): Runner {
+    const [{ at, record }, host] = [this, this.#host];
+    const self = at.find(at.spawn(ignoreMessages, { link: true }, host.process)) as LocalProcess;
+    const writes = { record, rows: () => this.storage, send: (outgoing: Outgoing): void => host.send(outgoing) };
+    const instance = new ActorInstance(self, host.profile, writes);
+    innerOf(self).server = new ActivationInfo(host.process.pid, instance);
+    return new Runner(self, host.process, instance, record);
+  }
+
+  #retireWhenIdle(): void {
+    const leftMs = this.#usedAtMs + this.definition.idleMs - this.at.env.now();
+    if (leftMs <= 0 && this.#tracked === 0) return this.retire();
+    if (leftMs < Infinity) this.#idle = this.at.timers.add(leftMs > 0 ? leftMs : this.definition.idleMs, () => this.#retireWhenIdle());
+  }
+
+  #endIfRetired(): void {
+    if (this.#status !== 'retiring' || this.#tracked > 0 || !this.turns.isIdle) return;
+    this.prepareEnd();
+    // The next activation reads the head, and takes it for durable.
+    if (this.record.isDurable) this.end();
+    else this.track(this.record.whenDurable() as Promise<void>);
+  }
+}
+
+/** The process only gives the actor a pid, a signal and a context. */
+async function ignoreMessages(self: Self): Promise<void> {
+  for (;;) await self.receive();
+}

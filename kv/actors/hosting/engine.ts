@@ -1,0 +1,212 @@
+/** Runs the actors of the shards that one host has acquired through its log: their calls, messages, tasks and timers. */
+import { sleep, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
+import { registersAt } from '../../coordination/registers.ts';
+import { Mailboxes } from '../../shards/mailboxes.ts';
+import type { Row } from '../../shards/pages.ts';
+import type { ShardOwner } from '../../shards/shard-owner.ts';
+import { deliverMessages } from '../messages/deliverer.ts';
+import type { IntakeHost } from '../messages/intake.ts';
+import type { Outgoing } from '../messages/message.ts';
+import { Outbox } from '../messages/outbox.ts';
+import type { ClassProfile } from '../state/profile.ts';
+import { RecordStore } from '../storage/record-store.ts';
+import { SCHEDULES } from '../storage/shard-record.ts';
+import { wake } from '../timers/wake.ts';
+import type { Activation, ActivationHost } from './activation.ts';
+import { Activations } from './activations.ts';
+import { capacityAt, type Capacity } from './capacity.ts';
+import { Dispatcher, type Claim, type Work } from './dispatcher.ts';
+import { HostedShard, type ShardSite } from './hosted-shard.ts';
+import type { Turns } from './turns.ts';
+
+export interface EngineHost extends ShardSite {
+  readonly process: LocalProcess;
+  readonly profile: ClassProfile;
+  onCommit(changes: readonly Row<string | null>[]): void;
+}
+
+/** After a crash, calls get this much of a head start on the stored work, which may be what has caused it. */
+const AFTER_CRASH_MS = 1000;
+/** How long stored work waits when there is no room for its actor. */
+const NO_ROOM_MS = 1000;
+
+export class Engine implements ActivationHost {
+  readonly at: Scheduler;
+  readonly process: LocalProcess;
+  readonly capacity: Capacity;
+  readonly owner: ShardOwner;
+  /** By number. */
+  readonly shards: Map<number, HostedShard> = new Map();
+  readonly activations: Activations = new Activations(this);
+  readonly #host: EngineHost;
+  readonly #store: RecordStore;
+  readonly #outbox: Outbox;
+  readonly #mailboxes: Mailboxes;
+  /** By the number of the schedule. */
+  readonly #dispatchers = new Map<number, Dispatcher>();
+  readonly #heldBack = new Set<Turns>();
+
+  constructor(host: EngineHost, owner: ShardOwner) {
+    const at = (this.at = host.at);
+    this.#host = host;
+    this.process = host.process;
+    this.capacity = capacityAt(at);
+    this.owner = owner;
+    this.#store = new RecordStore(owner.rows, at.env);
+    this.#outbox = new Outbox(at, owner);
+    this.#mailboxes = new Mailboxes(registersAt(at), owner.type);
+    for (const work of this.#kindsOfWork()) this.#dispatchers.set(SCHEDULES[work.schedule], new Dispatcher(at, this.#store, work));
+    this.#store.onScheduled = (schedule, { number }) => this.#dispatchers.get(schedule)?.add(this.shards.get(number) as HostedShard);
+    owner.rows.afterCommit = (changes) => this.#afterCommit(changes);
+  }
+
+  get profile(): ClassProfile {
+    return this.#host.profile;
+  }
+
+  /** Acquires those of the shards that are free, and begins to serve them. */
+  async acquire(numbers: readonly number[]): Promise<void> {
+    const { owner } = this;
+    await owner.acquire(numbers);
+    const acquired = owner.shards.filter((number) => !this.shards.has(number));
+    if (acquired.length === 0) return;
+    const { epoch, crashed } = owner.map;
+    const records = await this.#store.loadShards(acquired);
+    const withEntries = new Set(await owner.persist(() => this.#mailboxes.shardsWithEntries()));
+    const headStart = crashed.some((number) => acquired.includes(number)) ? sleep(this.at.env, AFTER_CRASH_MS, true) : null;
+    this.#outbox.onAcquired();
+    for (const record of records) {
+      const hasCrashed = crashed.includes(record.number);
+      const shard: HostedShard = new HostedShard(this.#host, this.#intakeOf(() => shard), record, epoch, hasCrashed);
+      this.shards.set(record.number, shard);
+      if (!withEntries.has(record.number)) shard.intake.onDrained();
+      // A delayed message in the mailbox may be due before those that the actors have.
+      const drained = withEntries.has(record.number) ? shard.intake.drain() : null;
+      if (drained !== null) shard.track(drained);
+      Promise.all([drained, hasCrashed && headStart]).then(
+        () => this.#onReady(shard),
+        () => undefined,
+      );
+    }
+  }
+
+  /** Closes shards in which nothing runs, and frees them. With `isLeaving`, they must be all. */
+  async release(shards: readonly HostedShard[], isLeaving: boolean): Promise<void> {
+    for (const shard of shards) shard.status = 'closed';
+    for (const actor of this.activations.inShards(new Set(shards))) {
+      actor.prepareEnd();
+      actor.end();
+    }
+    await this.#outbox.whenStored();
+    await this.owner.rows.whenDurable();
+    const versions = new Map(shards.map(({ record }) => [record.number, record.version]));
+    await (isLeaving ? this.owner.leave(versions, false) : this.owner.release(versions));
+    for (const { record } of shards) this.shards.delete(record.number);
+    for (const shard of shards) for (const serve of shard.waiting.splice(0)) serve();
+  }
+
+  /** Lets paused shards serve again. */
+  resume(shards: readonly HostedShard[]): void {
+    for (const shard of shards) shard.status = 'serving';
+    for (const { turns } of this.activations.inShards(new Set(shards))) turns.resume();
+    for (const shard of shards) for (const serve of shard.waiting.splice(0)) serve();
+    this.dispatch();
+  }
+
+  /** Takes the entries whose senders could not tell this host. */
+  async drainMailboxes(): Promise<void> {
+    for (const number of await this.#mailboxes.shardsWithEntries()) {
+      const shard = this.shards.get(number);
+      if (shard?.status === 'serving') shard.track(shard.intake.drain());
+    }
+  }
+
+  dispatch(): void {
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.dispatchSoon();
+  }
+
+  /** Calls `use` with the actor, or with null if there is no room for it. */
+  use(shard: HostedShard, key: string, isNested: boolean, use: (actor: Activation | null) => void): void {
+    this.activations.use(this.#store, shard, key, isNested, use);
+  }
+
+  /** Must be called when the host has ended. */
+  stop(): void {
+    for (const shard of this.shards.values()) shard.status = 'closed';
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.stop();
+    this.activations.endAll();
+  }
+
+  send(outgoing: Outgoing): void {
+    this.#outbox.add(outgoing);
+  }
+
+  holdsBack(turns: Turns): boolean {
+    const isFull = this.owner.rows.isBacklogged || this.#outbox.isFull;
+    if (isFull) this.#heldBack.add(turns);
+    return isFull;
+  }
+
+  onTaskDue(): void {
+    this.#dispatchers.get(SCHEDULES.tasks)?.dispatchSoon();
+  }
+
+  onEnded(actor: Activation): void {
+    this.activations.onEnded(actor);
+  }
+
+  #afterCommit(changes: readonly Row<string | null>[]): void {
+    const heldBack = [...this.#heldBack];
+    this.#heldBack.clear();
+    for (const turns of heldBack) turns.resume();
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.dispatch();
+    this.#host.onCommit(changes);
+  }
+
+  #onReady(shard: HostedShard): void {
+    shard.isReady = true;
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.add(shard);
+    this.dispatch();
+  }
+
+  #intakeOf(shard: () => HostedShard): IntakeHost {
+    return {
+      store: this.#store,
+      mailboxes: this.#mailboxes,
+      find: (key) => this.activations.find(key)?.record,
+      load: (key, until) =>
+        new Promise((resolve) => this.use(shard(), key, false, (actor) => (actor?.track(until), resolve(actor !== null)))),
+      persist: (operation) => this.owner.persist(operation),
+    };
+  }
+
+  #kindsOfWork(): Work[] {
+    const concurrency = (): number => this.profile.definition.concurrency;
+    const wakeupsPerSecond = (): number => this.profile.definition.wakeupsPerSecond;
+    const onActor =
+      (run: (actor: Activation, claim: Claim) => Promise<void>): Work['run'] =>
+      (shard, key, claim) =>
+        new Promise((resolve) =>
+          this.use(shard, key, false, (actor) => {
+            const work = actor === null ? sleep(this.at.env, NO_ROOM_MS, true) : run(actor, claim);
+            actor?.track(work);
+            resolve(work);
+          }),
+        );
+    // A slot must not be held while a slow call has the turn.
+    const deliver = (actor: Activation, claim: Claim): Promise<void> =>
+      actor.running === null
+        ? deliverMessages(actor)
+        : claim.yieldUntil(actor.turns.perform(() => undefined)).then(() => deliverMessages(actor));
+    return [
+      { schedule: 'inbox', isAlwaysDue: true, slots: concurrency, run: onActor(deliver) },
+      { schedule: 'timers', slots: () => Math.ceil(wakeupsPerSecond()), perSecond: wakeupsPerSecond, run: onActor(wake) },
+      {
+        schedule: 'tasks',
+        slots: concurrency,
+        isRunning: (key) => this.activations.find(key)?.hasOnlyRunningTasks === true,
+        run: onActor((actor, claim) => actor.tasks.runNext(() => claim.share())),
+      },
+    ];
+  }
+}

@@ -1,0 +1,176 @@
+/** Serves the requests that reach a host, and sends the answers while its lease is valid. */
+import type { Pid } from '../../../runtime/index.ts';
+import type { Scheduler } from '../../../runtime/internal.ts';
+import type { LockHold } from '../../coordination/locks/hold.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
+import type { ChangesRequest } from '../../shards/committed-rows.ts';
+import type { Row } from '../../shards/pages.ts';
+import { labelOf } from '../address.ts';
+import { callOf, PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall, type SentCall } from '../calls/call.ts';
+import { actorError } from '../error-messages.ts';
+import { returned } from '../outcome.ts';
+import { Batches, CHANGED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
+import type { Router } from '../routing/router.ts';
+import { stateTooNew } from '../state/opened-state.ts';
+import type { ClassProfile } from '../state/profile.ts';
+import { POLL_MS } from '../state/watch.ts';
+import { stateVersionOf } from '../storage/head.ts';
+import type { Activation } from './activation.ts';
+import { capacityAt, type CallBudget } from './capacity.ts';
+import type { Engine } from './engine.ts';
+import type { HostedShard } from './hosted-shard.ts';
+import type { Placement } from './placement.ts';
+
+export interface ServingHost {
+  readonly at: Scheduler;
+  readonly pid: Pid;
+  readonly hold: LockHold;
+  readonly router: Router;
+  readonly profile: ClassProfile;
+  readonly placement: Placement;
+  readonly isStopping: boolean;
+  onParkedCounts(counts: Exchanges['parked'][0]): void;
+}
+
+type Followers = Map<string, Map<string, Pid>>;
+
+export class RequestServer {
+  readonly #host: ServingHost;
+  readonly #answers: Batches<Answer>;
+  readonly #budget: CallBudget;
+  /** The calls that have no answer yet. They give their bytes back to the budget when the host ends. */
+  readonly #calls = new Set<ActorCall>();
+  /** By row, the threads that want to hear of its next change. A thread that still does has asked again recently. */
+  #followers: readonly [recent: Followers, older: Followers] = [new Map(), new Map()];
+  #followersSinceMs = 0;
+
+  constructor(host: ServingHost) {
+    this.#host = host;
+    this.#budget = capacityAt(host.at).accepted;
+    this.#answers = new Batches(host.at, (to, answers) => this.#sendWhileOwner(to, answers));
+  }
+
+  onRequests([from, session, requests]: Requests): void {
+    const nowMs = this.#host.at.env.now();
+    for (const [id, kind, body] of requests) {
+      const answer = (value: unknown, bytes = 0): void => this.#answers.add(from, [id, value], bytes);
+      if (kind === 'call') this.#onCall(session, body, nowMs, answer);
+      else if (kind === 'mail') this.#onMail(body, answer);
+      else if (kind === 'changes') this.#onChanges(from, body, answer);
+      else answer((this.#host.onParkedCounts(body), true));
+    }
+  }
+
+  onCommit(changes: readonly Row<string | null>[]): void {
+    for (const followers of this.#followers) {
+      if (followers.size === 0) continue;
+      for (const [key] of changes) {
+        for (const pid of followers.get(key)?.values() ?? []) this.#answers.add(pid, [CHANGED, key], key.length);
+        followers.delete(key);
+      }
+    }
+  }
+
+  /** Sends the answers that are ready. */
+  flush(): void {
+    this.#answers.flush();
+  }
+
+  /** Must be called when the host has ended. */
+  stop(): void {
+    for (const call of this.#calls) this.#budget.giveBack(call);
+    this.#calls.clear();
+  }
+
+  /** A call that wrote nothing has seen the latest state only if no other host can have taken over yet. */
+  #sendWhileOwner(to: Pid, answers: readonly Answer[]): void {
+    const { at, pid, hold } = this.#host;
+    if (hold.remainingMs() > 0) at.send(pid, to, answers);
+    else if (hold.isUnconfirmed) void hold.nextVerdict().then(() => this.#sendWhileOwner(to, answers));
+  }
+
+  /** Calls `serve` when the shard can take the request, or with null if this host does not get the shard. */
+  #route(number: number, isNested: boolean, serve: (shard: HostedShard | null) => void, hasTried = false): void {
+    const { placement, isStopping } = this.#host;
+    const shard = placement.engine?.shards.get(number);
+    if (shard?.status === 'serving' || (shard?.status === 'paused' && isNested)) return serve(shard);
+    // A shard that has been released is acquired again only for a method that is finishing on a stopping host.
+    if (shard !== undefined) shard.waiting.push(() => this.#route(number, isNested, serve, !this.#host.isStopping));
+    else if (hasTried || (isStopping && !isNested)) serve(null);
+    else placement.want(number, () => this.#route(number, isNested, serve, true));
+  }
+
+  #onCall(session: string, sent: SentCall, nowMs: number, answer: (answer: ActorAnswer, bytes: number) => void): void {
+    const host = this.#host;
+    const call: ActorCall = callOf(session, sent, nowMs, (given) => {
+      if (this.#calls.delete(call)) this.#budget.giveBack(call);
+      if (typeof given === 'string') answer(given, given.length);
+      else answer(given.kind === 'retry' ? { ...given, isStopping: host.isStopping } : given, 0);
+    });
+    if (call.method === PROBE) {
+      const actor = host.placement.engine?.activations.find(call.key);
+      return actor === undefined ? call.reply(returned(PROBE, null)) : actor.enqueue(call);
+    }
+    if (this.#budget.isExhausted) return this.#refuse(call);
+    this.#calls.add(call);
+    this.#budget.take(call);
+    const isNested = call.path !== undefined;
+    this.#route(shardOfActor(call.key), isNested, (shard) => {
+      if (shard === null) call.reply(RETRY);
+      else (host.placement.engine as Engine).use(shard, call.key, isNested, (actor) => this.#enqueue(call, actor));
+    });
+  }
+
+  #enqueue(call: ActorCall, actor: Activation | null): void {
+    if (actor === null) return this.#refuse(call);
+    const { router, profile } = this.#host;
+    const [version, known] = [stateVersionOf(actor.record), profile.definition.stateVersion];
+    if (version <= known || call.method === REPAIR) return actor.enqueue(call);
+    // The shard is about to move to a host that knows the version.
+    if (router.members.all.some((member) => member.version >= version)) return call.reply(RETRY);
+    call.reply(refused(stateTooNew(labelOf(router.type, call.key), version, known)));
+  }
+
+  #refuse(call: ActorCall): void {
+    call.reply(refused(actorError('actor_calls_overloaded', 'not-applied', { node: this.#host.pid.node })));
+  }
+
+  #onMail([number, stream, mustDrain, parcels]: Exchanges['mail'][0], answer: (isStored: boolean) => void): void {
+    this.#route(number, false, (shard) => {
+      if (shard === null) return answer(false);
+      const { intake, record } = shard;
+      const { rows } = (this.#host.placement.engine as Engine).owner;
+      // A duplicate is acknowledged only when its original is durable.
+      const acknowledge = (isStored: boolean): void => rows.after(record.group, () => answer(isStored));
+      const accept = (): boolean | Promise<boolean> => intake.accept(stream, parcels);
+      const accepted = mustDrain ? intake.drain().then((isDrained) => isDrained && accept()) : accept();
+      if (accepted instanceof Promise) shard.track(accepted.then(acknowledge));
+      else acknowledge(accepted);
+    });
+  }
+
+  #onChanges(from: Pid, request: ChangesRequest, answer: (changes: Exchanges['changes'][1], bytes?: number) => void): void {
+    const { engine } = this.#host.placement;
+    const isOwned = (number: number): boolean => {
+      const shard = engine?.shards.get(number);
+      return shard !== undefined && shard.status !== 'closed' && shard.epoch <= request.epoch;
+    };
+    if (engine === null) return answer(null);
+    const { rows } = engine.owner;
+    // A reader of the log may already have seen the commit that is in flight.
+    rows.after(Math.min(rows.group - 1, rows.durable + 1), () => {
+      if (!request.shards.every(isOwned)) return answer(null);
+      if (request.follows) this.#follow(request.range.from, from);
+      const changes = rows.committedChanges(request);
+      answer(changes, changes.rows.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0));
+    });
+  }
+
+  #follow(key: string, pid: Pid): void {
+    const nowMs = this.#host.at.env.now();
+    if (nowMs > this.#followersSinceMs + 2 * POLL_MS) [this.#followers, this.#followersSinceMs] = [[new Map(), this.#followers[0]], nowMs];
+    const [recent, older] = this.#followers;
+    older.get(key)?.delete(pid.key);
+    recent.set(key, (recent.get(key) ?? new Map<string, Pid>()).set(pid.key, pid));
+  }
+}

@@ -1,0 +1,62 @@
+/** Retries a parked message or timer, and discards a message wherever it waits. */
+import { rangeOfPrefix } from '../../order.ts';
+import { scanRows } from '../../shards/pages.ts';
+import type { ActorRecord } from '../storage/record.ts';
+import { encodeMessage, messageIn } from './message.ts';
+import { parkedIn } from './parked.ts';
+
+/** The changes that can be made to one message. `touch` must follow. */
+export interface Decisions {
+  /** Null if the message is not parked. */
+  readonly retry: (() => void) | null;
+  readonly discard: () => void;
+}
+
+/** Resolves to null if the actor has no such message. It needs the actor's turn, in which no message leaves a queue. */
+export async function findMessage(record: ActorRecord, id: string): Promise<Decisions | null> {
+  const { notes, mail, rows } = record;
+  const timer = record.timers.find(({ parkedId }) => parkedId === id);
+  if (timer !== undefined) {
+    const again = { ...timer, dueMs: 0, failures: 0, parkedId: undefined, isSuspended: undefined };
+    return {
+      retry: () => (record.timers = record.timers.map((one) => (one === timer ? again : one))),
+      discard: () => (record.timers = record.timers.filter((one) => one !== timer)),
+    };
+  }
+  const row = notes.parked === undefined ? null : await rows.get(record.parkedKey(id));
+  const parked = row === null ? null : parkedIn(row).message;
+  // A message that waits for a deploy is still in the inbox.
+  if (parked !== null && parked.awaitsDeployMs === undefined) {
+    const retry = (): void => {
+      record.unpark(id);
+      delete notes.retryMs;
+      const message = encodeMessage({ ...parked, attempts: undefined });
+      if (mail.inbox.count === 0) record.addToInbox(message, parked.sentMs);
+      else record.addTo(mail.inbox, Math.max(0, mail.inbox.firstMs - 1), message);
+    };
+    return { retry, discard: () => record.unpark(id) };
+  }
+  for (const queue of [mail.inbox, mail.tasks, mail.delayed].filter(({ count }) => count > 0))
+    for await (const [key, value] of scanRows(rows.page, rangeOfPrefix(queue.prefix))) {
+      const message = messageIn(value);
+      if (message.id !== id) continue;
+      const discard = (): void => {
+        queue.remove(key);
+        if (queue === mail.inbox && message.retryMs !== undefined) delete notes.retryMs;
+        if (parked !== null) withdrawReport(record, id);
+      };
+      const retry = (): void => {
+        queue.replace(key, encodeMessage({ ...message, retryMs: undefined }));
+        delete notes.retryMs;
+      };
+      return { retry: parked === null ? null : retry, discard };
+    }
+  return null;
+}
+
+/** Deletes the row that reports a message which waits for a deploy. */
+export function withdrawReport(record: ActorRecord, id: string): void {
+  if (record.notes.overdueId !== id) return;
+  record.unpark(id);
+  delete record.notes.overdueId;
+}

@@ -1,0 +1,117 @@
+/** Follows the committed heads of actors from any node, without activating them. */
+import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { capacityOf, READER_BYTES } from '../../calls/capacity.ts';
+import { coordinationError } from '../../coordination/error-messages.ts';
+import { clientAt } from '../../coordination/lock-server/client.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
+import { ignoreStoreError } from '../../coordination/retry.ts';
+import type { CommittedRows } from '../../shards/committed-rows.ts';
+import { ownerOf } from '../../shards/shard-map.ts';
+import type { Router } from '../routing/router.ts';
+import { headIn, type Head } from '../storage/head.ts';
+import { headKey } from '../storage/row-keys.ts';
+
+/** The owner reports the next change after each read. Polls make up for the reports that are lost. */
+export const POLL_MS = 2000;
+const RETRY_MS = 100;
+
+/** One loop of reads for all watchers of an actor on a thread. */
+interface Feed {
+  readonly shard: number;
+  /** The watchers share the decoded head, so they must not change it. */
+  latest: { readonly row: string | null; readonly head: Head | null };
+  /** The reads that have begun, and the number of the last one that has succeeded. */
+  reads: number;
+  lastRead: number;
+  /** The key of the host that the latest read has asked. */
+  owner: string | undefined;
+  isDue: boolean;
+  /** Ends the pause between two reads. */
+  resume: (() => void) | null;
+  readonly listeners: Set<() => void>;
+}
+
+export class Feeds {
+  readonly #at: Scheduler;
+  readonly #router: Router;
+  readonly #committed: CommittedRows;
+  /** By the key of the head. */
+  readonly #feeds = new Map<string, Feed>();
+
+  constructor(at: Scheduler, router: Router, committed: CommittedRows) {
+    this.#at = at;
+    this.#router = router;
+    this.#committed = committed;
+    router.link.onChanged = (key) => refresh(this.#feeds.get(key));
+    router.listeners.add(() => {
+      for (const feed of this.#feeds.values()) if (feed.owner !== this.#ownerOf(feed)) refresh(feed);
+    });
+  }
+
+  /**
+   * Yields the head at once, and then whenever it has changed. A slow consumer skips to the latest one.
+   * Rejects with `overloaded` if the thread has too many watches.
+   */
+  async *watch(key: string, signal: AbortSignal): AsyncGenerator<Head | null, void> {
+    const capacity = capacityOf(this.#at, 'watches');
+    if (capacity.load >= 1) return await capacity.refuse();
+    const { closed } = clientAt(this.#at);
+    let resume = (): void => undefined;
+    const listener = (): void => resume();
+    const unlisten = [onAbort(signal, listener), onAbort(closed, listener)];
+    const [feed, firstRead] = this.#join(key, listener);
+    capacity.add(READER_BYTES);
+    try {
+      for (let yielded: Feed['latest'] | undefined; !signal.aborted; ) {
+        if (closed?.aborted === true) throw coordinationError('lock_service_ended', 'not-applied', {});
+        if (feed.lastRead >= firstRead && feed.latest !== yielded) yield (yielded = feed.latest).head;
+        else await new Promise<void>((resolve) => (resume = resolve));
+      }
+    } finally {
+      capacity.add(-READER_BYTES);
+      for (const stop of unlisten) stop();
+      feed.listeners.delete(listener);
+      if (feed.listeners.size === 0 && this.#feeds.delete(headKey(key))) refresh(feed);
+    }
+  }
+
+  /** Returns the feed, and the number of its first read that begins after this call. */
+  #join(key: string, listener: () => void): readonly [Feed, number] {
+    const known = this.#feeds.get(headKey(key));
+    if (known !== undefined) return (known.listeners.add(listener), refresh(known), [known, known.reads + 1]);
+    const [shard, latest, listeners] = [shardOfActor(key), { row: null, head: null }, new Set([listener])];
+    const feed: Feed = { shard, latest, reads: 0, lastRead: 0, owner: undefined, isDue: false, resume: null, listeners };
+    this.#feeds.set(headKey(key), feed);
+    void this.#follow(headKey(key), feed);
+    return [feed, 1];
+  }
+
+  async #follow(key: string, feed: Feed): Promise<void> {
+    const { env } = this.#at;
+    while (feed.listeners.size > 0 && !this.#router.signal.aborted) {
+      const number = ++feed.reads;
+      [feed.isDue, feed.owner] = [false, this.#ownerOf(feed)];
+      const row = await this.#committed.get(feed.shard, key, true).catch(ignoreStoreError);
+      if (row !== undefined) {
+        if (row !== feed.latest.row) feed.latest = { row, head: headIn(row) };
+        feed.lastRead = number;
+        for (const listener of feed.listeners) listener();
+      }
+      if (row !== undefined && (feed.isDue as boolean)) continue;
+      await new Promise<void>((resolve) => {
+        const timer = env.setTimer(row === undefined ? RETRY_MS * (1 + env.random()) : POLL_MS, resolve, true);
+        feed.resume = () => (timer.cancel(), resolve());
+      });
+    }
+  }
+
+  #ownerOf({ shard }: Feed): string | undefined {
+    return ownerOf(this.#router.map.current, shard)?.key;
+  }
+}
+
+function refresh(feed: Feed | undefined): void {
+  if (feed === undefined) return;
+  feed.isDue = true;
+  feed.resume?.();
+}

@@ -1,0 +1,100 @@
+/** Deletes the rows that an actor no longer needs, a page at a time. A cleanup ends early when its shard moves. */
+import { rangeAfter, rangeOfPrefix, type KeyRange } from '../../order.ts';
+import { scanRows, type Row, type RowPage } from '../../shards/pages.ts';
+import { expiryOfKey, rowOfKey } from '../calls/idempotency.ts';
+import { dropEventsBelow, eventIn } from '../events/event-log.ts';
+import type { Receiver } from '../messages/deliverer.ts';
+import { messageIn, type Message } from '../messages/message.ts';
+import { parkedIn } from '../messages/parked.ts';
+import type { ActorRecord } from '../storage/record.ts';
+import { eventKey, EVENTS, IDEMPOTENCY_KEYS, storagePrefix } from '../storage/row-keys.ts';
+import { SORTABLE_BYTES } from '../../shards/bytes.ts';
+
+const ROWS_PER_PAGE = 500;
+/** A sweep reads all keys, so there are at most this many sweeps per retention time. */
+const SWEEPS_MAX = 8;
+
+export async function removeDestroyedRows(actor: Receiver): Promise<void> {
+  const { record } = actor;
+  const { generation = 0 } = record.notes;
+  const range = { from: storagePrefix(record.tag, 0), to: storagePrefix(record.tag, generation) };
+  const remove = (rows: readonly Row[]): boolean => (rows.forEach(([key]) => record.rows.set(key, null)), true);
+  if ((await forEachPage(actor, range, 0, remove)) && generation === record.notes.generation) delete record.notes.sweepMs;
+  record.touch();
+}
+
+/** Removes the idempotency keys and the events that have expired. */
+export async function removeExpired(actor: Receiver): Promise<void> {
+  const { at, record, definition } = actor;
+  const { notes, tag } = record;
+  const nowMs = at.env.systemTime();
+  const [needed, added] = [await keysOfWaitingMessages(record, nowMs), record.expiringRows];
+  let earliestMs = Infinity;
+  const removeKeys = (rows: readonly Row[]): boolean => {
+    for (const [key, row] of rows) {
+      if (expiryOfKey(row) <= nowMs && !needed.has(key)) record.rows.set(key, null);
+      else earliestMs = Math.min(earliestMs, expiryOfKey(row));
+    }
+    return true;
+  };
+  const removeEvents = (rows: readonly Row[]): boolean => {
+    const events = rows.map(([, row]) => eventIn(row));
+    const kept = events.find(({ untilMs }) => untilMs > nowMs);
+    dropEventsBelow(record, kept?.number ?? (events.at(-1)?.number ?? 0) + 1);
+    earliestMs = Math.min(earliestMs, kept?.untilMs ?? Infinity);
+    return kept === undefined;
+  };
+  const events = { from: eventKey(tag, notes.events?.[1] ?? 0), to: rangeOfPrefix(EVENTS + tag).to };
+  if (!(await forEachPage(actor, rangeOfPrefix(IDEMPOTENCY_KEYS + tag), SORTABLE_BYTES, removeKeys))) return;
+  if (!(await forEachPage(actor, events, Infinity, removeEvents))) return;
+  if (record.expiringRows > added) earliestMs = Math.min(earliestMs, nowMs + definition.retentionMs);
+  if (earliestMs === Infinity) delete notes.expiresMs;
+  else notes.expiresMs = Math.ceil(Math.max(earliestMs, nowMs + definition.retentionMs / SWEEPS_MAX));
+  record.touch();
+}
+
+/**
+ * Visits pages until `visit` returns false, each in a turn, so that no call changes a row between its read and its
+ * deletion. Resolves to false if the shard no longer starts work.
+ */
+async function forEachPage(
+  { record, turns, quarantine }: Receiver,
+  whole: KeyRange,
+  valueBytes: number,
+  visit: (rows: readonly Row[]) => boolean,
+): Promise<boolean> {
+  const visitPage = async (range: KeyRange): Promise<KeyRange | null> => {
+    const { rows, last }: RowPage = await record.rows.page({ range, limit: ROWS_PER_PAGE, valueBytes });
+    const goesOn = visit(rows);
+    record.touch();
+    return goesOn && last !== null ? rangeAfter(range, last) : null;
+  };
+  for (let rest: KeyRange | null = whole; rest !== null; await record.whenDurable()) {
+    const range: KeyRange = rest;
+    if (!quarantine.isOpen) return false;
+    rest = await turns.perform(() => visitPage(range));
+  }
+  return true;
+}
+
+/**
+ * The keys that must outlive their retention, because a message with the same key still waits. The queues are read in
+ * the order in which a message passes them. The inbox is read again for a parked message that is retried meanwhile.
+ */
+async function keysOfWaitingMessages(record: ActorRecord, nowMs: number): Promise<Set<string>> {
+  const keys = new Set<string>();
+  const add = async (range: KeyRange, decode: (row: string) => Message): Promise<void> => {
+    for await (const [, row] of scanRows(record.rows.page, range)) {
+      const message = decode(row);
+      if (message.idempotencyKey !== undefined) keys.add(rowOfKey(record, message));
+    }
+  };
+  if (!record.hasMail) return keys;
+  const { delayed, inbox } = record.mail;
+  const addInbox = (): unknown => inbox.count > 0 && add(rangeOfPrefix(inbox.prefix), messageIn);
+  if (delayed.dueMs <= nowMs) await add({ from: delayed.prefix, to: delayed.keyOf(Math.ceil(nowMs) + 1, '') }, messageIn);
+  await addInbox();
+  if (record.notes.parked !== undefined) await add(rangeOfPrefix(record.parkedKey('')), (row) => parkedIn(row).message);
+  await addInbox();
+  return keys;
+}
