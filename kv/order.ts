@@ -18,6 +18,11 @@ export interface KeyRange {
   readonly to: SortKey;
 }
 
+/** A range, and the direction in which it is listed. */
+export interface DirectedRange extends KeyRange {
+  readonly isReverse?: boolean | undefined;
+}
+
 /** An index entry has a size limit, so a longer sort key is cut here and continues with its hash. */
 export const ORDERED_BYTES_MAX = 1024;
 
@@ -68,9 +73,26 @@ export function rangeOfPrefix(prefix: SortKey): KeyRange {
   return { from: prefix, to: stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1) };
 }
 
-/** The part of a range that follows a sort key. */
-export function rangeAfter({ from, to }: KeyRange, last: SortKey): KeyRange {
-  return { from: last < from ? from : last + END, to };
+/** The part of a range that follows a sort key in the order of a listing. */
+export function rangeAfter({ from, to }: KeyRange, last: SortKey, isReverse = false): KeyRange {
+  return isReverse ? { from, to: last < to ? last : to } : { from: last < from ? from : last + END, to };
+}
+
+/** Splits a range at a bound. The part that a listing visits first comes first. */
+export function splitRange({ from, to, isReverse }: DirectedRange, bound: SortKey): readonly [KeyRange, KeyRange] {
+  const lower = { from, to: bound };
+  const upper = { from: bound, to };
+  return isReverse ? [upper, lower] : [lower, upper];
+}
+
+/** The bound at which a listing stands when the sort key is the next one that it visits. */
+export function boundBefore(sortKey: SortKey, isReverse = false): SortKey {
+  return isReverse ? sortKey + END : sortKey;
+}
+
+/** Compares sort keys in the order of a listing. */
+export function listingOrder(isReverse = false): (a: SortKey, b: SortKey) => number {
+  return (a, b) => (a === b ? 0 : a < b === isReverse ? 1 : -1);
 }
 
 function ofTerm(term: unknown): SortKey {

@@ -46,7 +46,7 @@ export async function readPage(
   registers: Pick<Registers, 'read'>,
   { keys, rest }: { readonly keys: readonly RegisterKey[]; readonly rest: KeyRange | null },
   range: KeyRange,
-  { valueBytes = Infinity, ...options }: PageOptions,
+  { valueBytes = Infinity, isReverse, ...options }: PageOptions,
 ): Promise<Page> {
   const read = async (key: RegisterKey): Promise<ListedRegister | null> => {
     const { bytes, version } = await registers.read(key, options);
@@ -55,7 +55,7 @@ export async function readPage(
   const listed: ListedRegister[] = [];
   for (let at = 0, size = 0; at < keys.length; at += READS_AT_ONCE) {
     if (size > PAGE_BYTES)
-      return { registers: listed, rest: rangeAfter(range, sortKeyOfRegister(keys[at - 1] as string)) };
+      return { registers: listed, rest: rangeAfter(range, sortKeyOfRegister(keys[at - 1] as string), isReverse) };
     for (const register of await Promise.all(keys.slice(at, at + READS_AT_ONCE).map(read))) {
       if (register === null) continue;
       listed.push(register);

@@ -61,6 +61,8 @@ export interface ChangeOptions extends BackendOptions {
 export interface PageOptions extends BackendOptions {
   /** Only this many bytes of each value are wanted. With 0, the page has only keys and versions. */
   readonly valueBytes?: number;
+  /** Whether the page has the last registers of the range, in descending key order. */
+  readonly isReverse?: boolean;
 }
 
 export interface ListedRegister extends RegisterState {
@@ -69,9 +71,9 @@ export interface ListedRegister extends RegisterState {
 }
 
 export interface Page {
-  /** In key order. A page may be short or empty although more registers follow. */
+  /** In key order, descending with `isReverse`. A page may be short or empty although more registers follow. */
   readonly registers: readonly ListedRegister[];
-  /** The part of the range that follows the page, or null. */
+  /** The part of the range that follows the page, or null. With `isReverse`, it is the part below the page. */
   readonly rest: KeyRange | null;
 }
 
@@ -100,7 +102,7 @@ export interface Registers {
   /** Applies the function atomically and at most once. Rejects with whatever it throws. */
   change(key: RegisterKey, change: RegisterChange, options?: ChangeOptions): Promise<Swapped>;
 
-  /** Reads the first registers of a range, each linearizably. The cost depends on the page, and not on the store. */
+  /** Reads the registers at one end of a range, each linearizably. The cost depends on the page, not on the store. */
   page(range: KeyRange, limit: number, options?: PageOptions): Promise<Page>;
 
   /** Asks that one of this node's next two writes leaves this many versions unused. It is only a hint. */

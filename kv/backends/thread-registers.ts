@@ -73,11 +73,12 @@ export class ThreadRegisters implements Registers {
 
   async page(range: KeyRange, limit: number, options: PageOptions = {}): Promise<Page> {
     const { at, bucket } = this;
-    const { valueBytes = Infinity } = options;
+    const { valueBytes = Infinity, isReverse } = options;
+    const directed = { ...range, isReverse };
     const hasValues = isExternal(at);
     const page = await (hasValues
-      ? requestBackendPage(at, bucket, range, limit, valueBytes)
-      : listPage(at, bucket, range, limit, {}, Math.max(1, valueBytes)));
+      ? requestBackendPage(at, bucket, directed, limit, valueBytes)
+      : listPage(at, bucket, directed, limit, {}, Math.max(1, valueBytes)));
     if (page === null) return this.refuse();
     const live = page.cells.filter(([, cell]) => cell.live);
     if (hasValues) {

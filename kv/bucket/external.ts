@@ -4,7 +4,7 @@ import { innerOf, nameAtom, type Scheduler } from '../../runtime/internal.ts';
 import { callServer } from '../../supervisors/server/call.ts';
 import { tryCall } from '../servers/processes.ts';
 import { proposerName } from './names.ts';
-import type { KeyRange } from '../order.ts';
+import type { DirectedRange, KeyRange } from '../order.ts';
 import type { BucketContext } from './context.ts';
 import type { Cells } from './disputes.ts';
 
@@ -13,7 +13,7 @@ export const EXTERNAL_MODE = 'Quorate.External';
 
 export interface PageRequest {
   readonly kind: 'page';
-  readonly range: KeyRange;
+  readonly range: DirectedRange;
   readonly limit: number;
   readonly valueBytes: number;
 }
@@ -56,7 +56,7 @@ export async function startExternalProposer(shared: BucketContext, supervisor: S
 export async function requestBackendPage(
   at: Scheduler,
   bucket: string,
-  range: KeyRange,
+  range: DirectedRange,
   limit: number,
   valueBytes: number,
 ): Promise<CellPage | null> {

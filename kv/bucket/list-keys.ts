@@ -9,7 +9,19 @@ import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime
 import { tryCall } from '../servers/processes.ts';
 import { StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
-import { ALL_KEYS, rangeAfter, rangeOfPrefix, sortKeyOf, sortPrefixOf, type KeyRange, type SortKey } from '../order.ts';
+import {
+  ALL_KEYS,
+  boundBefore,
+  listingOrder,
+  rangeAfter,
+  rangeOfPrefix,
+  sortKeyOf,
+  sortPrefixOf,
+  splitRange,
+  type DirectedRange,
+  type KeyRange,
+  type SortKey,
+} from '../order.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { newestChange } from '../paxos/change.ts';
 import { joinTables } from '../paxos/entries.ts';
@@ -105,8 +117,9 @@ export async function* streamCells(
 }
 
 /**
- * The first cells of a range in key order, at most `limit` of them. The page may include tombstones, and may be short
- * or empty before the end of the range. Resolves to null without a quorum.
+ * The first cells of a range in its direction, at most `limit` of them. The page may include tombstones, and may be
+ * short or empty before the end of the range. Resolves to null without a quorum. Of the external buckets, only that of
+ * the registers can be listed in reverse.
  *
  * In Postgres and Redis mode, the cells have the first `valueBytes` of their values. With Paxos, they have no lifetime,
  * and their history has only the newest change. If members disagree on whether a key exists, that is resolved. A cell
@@ -116,7 +129,7 @@ export async function* streamCells(
 export async function listPage(
   at: Scheduler,
   bucket: string,
-  range: KeyRange,
+  range: DirectedRange,
   limit: number,
   caller: ListingCaller,
   valueBytes = 0,
@@ -128,9 +141,10 @@ export async function listPage(
   if (isExternal(at)) return requestBackendPage(at, bucket, range, size, valueBytes);
   const headBytes = valueBytes <= VALUE_HEAD_BYTES ? valueBytes : 0;
   const awaitsQuorum = (): boolean => state.awaitsQuorum && caller.signal?.aborted !== true;
-  const requestPage = async (to: SortKey, isRetry: boolean): Promise<MergedPage | null> => {
+  const { isReverse = false } = range;
+  const requestPage = async ({ from, to }: KeyRange, isRetry: boolean): Promise<MergedPage | null> => {
     const entriesMax = isRetry ? PAGE_ENTRIES_MAX : size;
-    const request = { kind: 'page', from: range.from, to, limit: entriesMax, valueBytes: headBytes } as const;
+    const request = { kind: 'page', from, to, isReverse, limit: entriesMax, valueBytes: headBytes } as const;
     const askAll = (): Promise<MemberPages | null> =>
       retryAfterStalls(at, bucket, caller, () => requestFromMembers(at, bucket, request), hasQuorumOfReplies);
     const replies = await requestFromQuorum(at, awaitsQuorum, () =>
@@ -140,13 +154,18 @@ export async function listPage(
     if (pagesIn(replies).length >= quorumSize(replies.config.size)) return mergePages(replies, request, isRetry);
     // Indexing a large table takes seconds. An empty page shows the caller that the members are answering.
     await new Promise<void>((resolve) => at.env.setTimer(INDEXING_WAIT_MS, resolve));
-    return { newest: [], next: range.from };
+    return { newest: [], next: isReverse ? to : from };
   };
-  const page = await requestPage(range.to, false);
+  const page = await requestPage(range, false);
   if (page === null) return null;
-  const { newest, next } = page;
-  const settled = await settleDisputes(at, bucket, newest, async () => (await requestPage(next, true))?.newest ?? null);
-  return settled && { cells: settled, rest: next < range.to ? { from: next, to: range.to } : null };
+  const [listed, rest] = splitRange(range, page.next);
+  const settled = await settleDisputes(
+    at,
+    bucket,
+    page.newest,
+    async () => (await requestPage(listed, true))?.newest ?? null,
+  );
+  return settled && { cells: settled, rest: rest.from < rest.to ? rest : null };
 }
 
 /** Repeats a request that failed only because a thread of this node was blocked. @throws `timeout` */
@@ -202,7 +221,7 @@ async function requestFromQuorum(
   }
 }
 
-/** The newest cells up to the sort key `next`, in key order, merged from the pages of at least a quorum. */
+/** The newest cells up to the bound `next`, in the order of the listing, merged from the pages of at least a quorum. */
 interface MergedPage {
   readonly newest: NewestCells;
   readonly next: SortKey;
@@ -214,26 +233,27 @@ interface MergedPage {
  */
 function mergePages(
   replies: MemberPages,
-  { from, limit }: KeyRange & { readonly limit: number },
+  request: DirectedRange & { readonly limit: number },
   isRetry: boolean,
 ): MergedPage {
   const pages = pagesIn(replies);
-  const end = pages.map(({ next }) => next).reduce((a, b) => (a < b ? a : b));
+  const { limit, isReverse } = request;
+  const compare = listingOrder(isReverse);
+  const end = pages.map(({ next }) => next).reduce((a, b) => (compare(a, b) < 0 ? a : b));
+  const [{ from, to }] = splitRange(request, end);
   const found: { readonly sortKey: SortKey; readonly cell: NewestCells[number] }[] = [];
   for (const [key, held] of joinTables(pages.map(({ entries }) => entries))) {
     if (held === null || key === PROBE_KEY) continue;
     const [sortKey, newest] = [sortKeyOf(key), choice(held)];
-    if (newest === null || sortKey < from || sortKey >= end) continue;
+    if (newest === null || sortKey < from || sortKey >= to) continue;
     const disputedAt = isDisputed(newest, held, replies.config, isRetry) ? newest.acceptedAt : null;
     const keepsValue = newest.cell.value === null || isReadable(newest, held, replies.config);
     found.push({ sortKey, cell: [key, keepsValue ? newest.cell : headOf(newest.cell), disputedAt] });
   }
-  found.sort(bySortKey);
-  return { newest: found.slice(0, limit).map(({ cell }) => cell), next: found[limit]?.sortKey ?? end };
-}
-
-function bySortKey(a: { readonly sortKey: SortKey }, b: { readonly sortKey: SortKey }): number {
-  return a.sortKey < b.sortKey ? -1 : 1;
+  found.sort((a, b) => compare(a.sortKey, b.sortKey));
+  const omitted = found[limit];
+  const next = omitted === undefined ? end : boundBefore(omitted.sortKey, isReverse);
+  return { newest: found.slice(0, limit).map(({ cell }) => cell), next };
 }
 
 /** Each member's entry for a key, or null for a member that does not answer. Null if the members are unknown. */

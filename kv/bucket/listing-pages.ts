@@ -2,7 +2,7 @@
  * A member's side of a key listing: it produces pages of its entries with at most the first bytes of their values.
  * See list-keys.ts for the caller's side.
  */
-import type { KeyRange, SortKey } from '../order.ts';
+import { boundBefore, splitRange, type DirectedRange, type SortKey } from '../order.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import type { Cell, Config, Holding, KeyedEntry } from '../paxos/messages.ts';
 import { knownChosen, quorumSize, type Choice } from '../paxos/quorum.ts';
@@ -19,24 +19,24 @@ const PAGE_KEY_BYTES = 1024 * 1024;
 /** The reply of a member that is still building the index of its table. */
 export const INDEXING = 'indexing';
 
-/** All of a member's entries from the start of a range up to the sort key `next`, which is exclusive. */
+/** All of a member's entries in the first part of a range that is split at `next` (see `splitRange`). */
 export interface KeysPage {
   readonly next: SortKey;
   readonly entries: readonly KeyedEntry[];
 }
 
-/** The first entries of a range. The table must be indexed. */
-export function pageOf(table: KeyTable, { from, to }: KeyRange, limit: number): KeysPage {
+/** The first entries of a range in its direction. The table must be indexed. */
+export function pageOf(table: KeyTable, { from, to, isReverse }: DirectedRange, limit: number): KeysPage {
   const entries: KeyedEntry[] = [];
   let bytes = 0;
-  for (const [sortKey, key, entry] of table.inOrder(from)) {
-    if (sortKey >= to) break;
+  for (const [sortKey, key, entry] of table.inOrder(isReverse ? to : from, isReverse)) {
+    if (sortKey < from || sortKey >= to) break;
     if (entries.length >= Math.min(limit, PAGE_ENTRIES_MAX) || bytes >= PAGE_KEY_BYTES)
-      return { next: sortKey, entries };
+      return { next: boundBefore(sortKey, isReverse), entries };
     entries.push([key, entry]);
     bytes += key.length;
   }
-  return { next: to, entries };
+  return { next: isReverse ? from : to, entries };
 }
 
 /** Encodes a page with the first `valueBytes` of each value, and without the entries that hold only a promise. */
@@ -98,9 +98,11 @@ export function headOf({ live, once, value, created, history, historyCut, fencin
 }
 
 /** Decodes a page of the range. @throws `bad_frame` if the page is malformed or does not end within the range */
-export function readKeysPage(bytes: unknown, { from, to }: KeyRange): KeysPage {
+export function readKeysPage(bytes: unknown, range: DirectedRange): KeysPage {
   const page = readAll(bytes, (reader) => ({ next: readText(reader), entries: readEntries(reader) }));
-  if (page.next <= from || page.next > to) throw malformed('the key listing cursor did not advance within its range');
+  const [listed, rest] = splitRange(range, page.next);
+  if (listed.from >= listed.to || rest.from > rest.to)
+    throw malformed('the key listing cursor did not advance within its range');
   for (const entry of page.entries) assertEntry(entry);
   return page;
 }

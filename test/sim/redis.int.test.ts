@@ -53,7 +53,8 @@ test('a simulated Redis server answers as a real one does', { skip: skipWithoutR
     await world.run(8000);
     for (const value of ['ä\0ÿ', null, '1']) void instance.backend?.change(keyOf(`key\0é${value}`), () => value);
     await world.run(1000);
-    for (const limit of [1, 10]) void instance.backend?.page(ALL_KEYS, limit);
+    for (const limit of [1, 10])
+      for (const isReverse of [false, true]) void instance.backend?.page(ALL_KEYS, limit, { isReverse });
     await world.run(1000);
   };
   world.clockwork.after(0, () => world.start(instance));

@@ -33,7 +33,8 @@ export class RegisterContents implements Contents {
   }
 
   async page({ range, limit, valueBytes }: PageRequest): Promise<CellPage> {
-    const { registers, rest } = await this.#registers.page(range, limit, { valueBytes });
+    const { from, to, isReverse = false } = range;
+    const { registers, rest } = await this.#registers.page({ from, to }, limit, { valueBytes, isReverse });
     const own = registers.filter(({ key }) => !key.startsWith(BUCKETS));
     return { cells: own.map((register) => [register.key, cellOf(register) as Cell]), rest };
   }

@@ -52,8 +52,8 @@ export function postgresArchive(connect: () => Client, schema: string, namespace
 function registersOf(ask: (work: Partial<Exchange>) => Promise<Reply>): Pick<RegisterSnapshot, 'read' | 'page'> {
   return {
     read: async (key) => ((await ask({ reads: [sortKeyOfRegister(key)] })).rows[0] ?? MISSING) as RegisterState,
-    async page(range, limit, { valueBytes = Infinity } = {}) {
-      const request = { range, limit: Math.min(limit, ROWS_MAX), valueBytes };
+    async page(range, limit, { valueBytes = Infinity, isReverse = false } = {}) {
+      const request = { range, limit: Math.min(limit, ROWS_MAX), valueBytes, isReverse };
       return pageOfRows((await ask({ pages: [request] })).pages[0] ?? [], request);
     },
   };

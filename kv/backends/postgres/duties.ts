@@ -76,7 +76,9 @@ export class HintDuty implements Duty {
     const { range, everyMs } = this.#renewals;
     const lists = nowMs >= this.#listAtMs;
     if (lists) this.#listAtMs = nowMs + everyMs / 2;
-    const pages = lists ? [...exchange.pages, { range, limit: ROWS_MAX, valueBytes: Infinity }] : exchange.pages;
+    const pages = lists
+      ? [...exchange.pages, { range, limit: ROWS_MAX, valueBytes: Infinity, isReverse: false }]
+      : exchange.pages;
     this.#lists = lists;
     this.#follows.isDue ||= this.#hurryAtMs < Infinity;
     this.#hurryAtMs = Infinity;

@@ -65,6 +65,7 @@ export interface PageRequest {
   readonly range: KeyRange;
   readonly limit: number;
   readonly valueBytes: number;
+  readonly isReverse: boolean;
 }
 
 export interface FollowChange {

@@ -9,7 +9,7 @@ import { CLOCK_SKEW, HINTED_BATCHES_MAX, RETENTION, WRITER_RETENTION } from './e
 
 export const SUFFIX = '_2';
 /** Raise it when a function changes within a format. A start replaces the functions of a lower revision. */
-export const REVISION = 1;
+export const REVISION = 2;
 export const BATCHES_PER_LAP = 256;
 /** A hint is announced on this channel, followed by the id of the follower. */
 export const CHANNEL = 'quorate_';
@@ -211,16 +211,18 @@ const OUTCOME = define(
 
 const READ = define('read', 'id_list text', '', `\n  RETURN ${rowsOf(decoded('id_list'))};`);
 
-const PAGE_ROWS = `SELECT part, r.* FROM unnest(string_to_array(from_list, ','), string_to_array(to_list, ','), limits, value_bytes)
-        WITH ORDINALITY AS p (low, high, most, bytes, part), LATERAL (
+const scan = (order: string, limit: string): string => `(
       SELECT id, key, version, previous, CASE WHEN octet_length(value) > bytes THEN substring(value FOR bytes) ELSE value END AS value
       FROM quorate_values WHERE namespace = ns AND id >= decode(low, 'base64') AND id < decode(high, 'base64') AND value IS NOT NULL
-      ORDER BY id LIMIT most) r`;
+      ORDER BY ${order} LIMIT greatest(${limit}, 0))`;
+/** A negative limit asks for the last rows of a range. The scan in the other direction has the limit 0, and never starts. */
+const PAGE_ROWS = `SELECT part, most, r.* FROM unnest(string_to_array(from_list, ','), string_to_array(to_list, ','), limits, value_bytes)
+        WITH ORDINALITY AS p (low, high, most, bytes, part), LATERAL (${scan('id', 'most')} UNION ALL ${scan('id DESC', '-most')}) r`;
 const PAGES = define(
   'pages',
   'from_list text, to_list text, limits integer[], value_bytes integer[]',
   '',
-  `\n  RETURN ${formatted(PAGE_ROWS, 'part, id')};`,
+  `\n  RETURN ${formatted(PAGE_ROWS, 'part, CASE WHEN most > 0 THEN id END, id DESC')};`,
 );
 
 const STATE = define(

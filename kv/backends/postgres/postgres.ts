@@ -123,7 +123,8 @@ export class PostgresBackend implements Backend, Session {
 
   async page(range: KeyRange, wanted: number, options: PageOptions = {}): Promise<Page> {
     const [lane, limit] = [this.lanes[0], Math.min(wanted, ROWS_MAX)];
-    const request = { range, limit, valueBytes: options.valueBytes ?? Infinity };
+    const { valueBytes = Infinity, isReverse = false } = options;
+    const request = { range, limit, valueBytes, isReverse };
     return pageOfRows(await lane.enqueue(lane.requests.pages, request, this.#limitsOf(options)), request);
   }
 

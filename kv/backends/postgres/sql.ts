@@ -113,7 +113,7 @@ function renderPages(call: Call, pages: readonly PageRequest[]): string {
     // A list of one empty string would be an empty list, and no sort key is as low as a zero byte.
     listOf(pages.map(({ range }) => range.from || '\0')),
     listOf(pages.map(({ range }) => range.to)),
-    arrayOf(pages.map(({ limit }) => limit)),
+    arrayOf(pages.map(({ limit, isReverse }) => (isReverse ? -limit : limit))),
     arrayOf(pages.map(({ valueBytes }) => Math.min(valueBytes, 2 * VALUE_BYTES_MAX))),
   );
 }

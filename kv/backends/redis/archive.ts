@@ -79,15 +79,15 @@ function snapshotOf(held: readonly Held[], all: readonly RedisAcceptor[]): Regis
   return {
     size,
     read: async (key) => (await readSome([key]))[0] as RegisterState,
-    async page(range, limit) {
-      const { keys, rest } = await pageQuorum(config, voters, range, limit);
+    async page(range, limit, { isReverse } = {}) {
+      const { keys, rest } = await pageQuorum(config, voters, range, limit, isReverse);
       // This read also shows that the snapshot still existed when the indexes were read.
       const states = await readSome(keys);
       const registers = states.map((state, i) => ({ ...state, key: keys[i] as RegisterKey }));
       const last = states.length < keys.length ? registers.at(-1) : undefined;
       return {
         registers: registers.filter(({ bytes }) => bytes !== null) as ListedRegister[],
-        rest: last === undefined ? rest : rangeAfter(range, sortKeyOfRegister(last.key)),
+        rest: last === undefined ? rest : rangeAfter(range, sortKeyOfRegister(last.key), isReverse),
       };
     },
     close: () => Promise.allSettled(all.map((voter) => voter.tryRun('snapshot', ['close', id]))),

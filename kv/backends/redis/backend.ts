@@ -215,13 +215,13 @@ export class RedisBackend implements Backend {
     }
   }
 
-  async #listKeys(range: KeyRange, limit: number, options: BackendOptions): Promise<KeyPage> {
+  async #listKeys(range: KeyRange, limit: number, options: PageOptions): Promise<KeyPage> {
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = options;
     this.#membership.use();
     for (const deadlineMs = this.#env.now() + timeoutMs; ; await this.#pause(deadlineMs)) {
       const { config, outage } = this.#membership;
       if (config === null || outage !== null) continue;
-      const page = await pageQuorum(config, this.#voters(), range, limit).catch(() => null);
+      const page = await pageQuorum(config, this.#voters(), range, limit, options.isReverse).catch(() => null);
       if (page !== null) return page;
     }
   }

@@ -6,7 +6,7 @@
  * Every quorum of one epoch has each chosen value somewhere, so the indexes of a quorum together have every live key.
  */
 import { unlessUnreadable } from '../../errors.ts';
-import { ORDERED_BYTES_MAX, rangeAfter, terminated, type KeyRange } from '../../order.ts';
+import { listingOrder, ORDERED_BYTES_MAX, rangeAfter, terminated, type KeyRange } from '../../order.ts';
 import type { Config } from '../../paxos/messages.ts';
 import { quorumSize } from '../../paxos/quorum.ts';
 import { firstOf } from '../../waiting.ts';
@@ -54,24 +54,28 @@ export function isIndexed({ server }: RedisAcceptor): boolean {
   return server.status?.index === INDEX_BUILT;
 }
 
-/** Lists the first keys of a range. Rejects unless a quorum of the voters answers from a whole index. */
+/** Lists the first or last keys of a range. Rejects unless a quorum of the voters answers from a whole index. */
 export async function pageQuorum(
   { size }: Config,
   voters: readonly RedisAcceptor[],
   range: KeyRange,
   limit: number,
+  isReverse = false,
 ): Promise<KeyPage> {
   // One more key shows whether this page is the last.
-  const args = [terminated(range.from), terminated(range.to), String(limit + 1)];
+  const args = [terminated(range.from), terminated(range.to), String(limit + 1), isReverse ? '1' : ''];
+  const compare = listingOrder(isReverse);
   const requests = voters.map((voter) => voter.run('range', args) as Promise<RangeReply>);
   const replies = await firstOf(requests, quorumSize(size));
   // Beyond the end of a reply that was cut, that server may have keys that the others lack.
-  const [end] = replies.flatMap(([members, hasMore]) => (hasMore ? members.slice(-1) : [])).toSorted();
-  const known = replies.flatMap(([members]) => members).filter((member) => end === undefined || member <= end);
-  const members = known.toSorted().filter((member, i, all) => member !== all[i - 1]);
+  const [end] = replies.flatMap(([members, hasMore]) => (hasMore ? members.slice(-1) : [])).toSorted(compare);
+  const known = replies
+    .flatMap(([members]) => members)
+    .filter((member) => end === undefined || compare(member, end) <= 0);
+  const members = known.toSorted(compare).filter((member, i, all) => member !== all[i - 1]);
   const keys = members.slice(0, limit).map((member) => member.slice(member.indexOf('\0') + 1));
   const isLast = end === undefined && members.length <= limit;
-  return { keys, rest: isLast ? null : rangeAfter(range, sortKeyOfRegister(keys.at(-1) as RegisterKey)) };
+  return { keys, rest: isLast ? null : rangeAfter(range, sortKeyOfRegister(keys.at(-1) as RegisterKey), isReverse) };
 }
 
 /**

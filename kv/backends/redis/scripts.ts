@@ -312,14 +312,16 @@ return { cursor == '0' and '' or run .. cursor, keys }
 
 /**
  * Returns the members of the index between two positions, and whether more may follow. ARGV: id, epoch, the first
- * position, the position after the last, and the limit.
+ * position, the position after the last, the limit, and '1' for descending order.
  */
 const RANGE = `${AS_MEMBER}
 if not isVoter or indexState() ~= '${INDEX_BUILT}' then return false end
-local from, limit, members, bytes = '[' .. ARGV[3], tonumber(ARGV[5]), {}, 0
+local command, from, to = 'ZRANGEBYLEX', '[' .. ARGV[3], '(' .. ARGV[4]
+if ARGV[6] == '1' then command, from, to = 'ZREVRANGEBYLEX', to, from end
+local limit, members, bytes = tonumber(ARGV[5]), {}, 0
 repeat
   local count = math.min(limit - #members, ${MEMBERS_AT_ONCE})
-  local page = redis.call('ZRANGEBYLEX', INDEX, from, '(' .. ARGV[4], 'LIMIT', '0', tostring(count))
+  local page = redis.call(command, INDEX, from, to, 'LIMIT', '0', tostring(count))
   for _, member in ipairs(page) do members[#members + 1], bytes = member, bytes + #member end
   if #page < count then return { members, '' } end
   from = '(' .. page[count]

@@ -13,11 +13,11 @@ import {
   type RequestOf,
 } from '../../../supervisors/index.ts';
 import { isViewCast, type BucketView, type ViewCast } from '../../membership/view.ts';
-import { ALL_KEYS, type KeyRange } from '../../order.ts';
+import { ALL_KEYS, type DirectedRange } from '../../order.ts';
 import type { Key } from '../../paxos/messages.ts';
 import { memberIndexOf } from '../../paxos/quorum.ts';
 import { handleOrDrop } from '../../servers/casts.ts';
-import { isCount, isString, optional, union, type Shape } from '../../servers/shape.ts';
+import { isBoolean, isCount, isString, optional, union, type Shape } from '../../servers/shape.ts';
 import { VALUE_HEAD_BYTES } from '../../storage/fields.ts';
 import { StoreServer } from '../../servers/store-server.ts';
 import { storageAt } from '../../storage/replica.ts';
@@ -38,7 +38,7 @@ const SWEEP_MS = 2000;
  */
 export type KeysRequest =
   | { readonly kind: 'entry'; readonly key: Key }
-  | ({ readonly kind: 'page'; readonly limit: number; readonly valueBytes?: number } & KeyRange);
+  | ({ readonly kind: 'page'; readonly limit: number; readonly valueBytes?: number } & DirectedRange);
 
 /** The reply counts toward a quorum, so it is null unless the member votes (in `epoch`, if that is given). */
 type KeysReply = Uint8Array | typeof INDEXING | null;
@@ -48,7 +48,14 @@ export type AcceptorCall = Call<KeysRequest & { readonly epoch?: number }, KeysR
 const isHeadSize: Shape = (bytes) => isCount(bytes) && (bytes as number) <= VALUE_HEAD_BYTES;
 const isCall: Shape = union({
   entry: { key: isString, epoch: optional(isCount) },
-  page: { from: isString, to: isString, limit: isCount, valueBytes: optional(isHeadSize), epoch: optional(isCount) },
+  page: {
+    from: isString,
+    to: isString,
+    isReverse: optional(isBoolean),
+    limit: isCount,
+    valueBytes: optional(isHeadSize),
+    epoch: optional(isCount),
+  },
 });
 
 export class AcceptorServer extends StoreServer<null, AcceptorCall, ViewCast, BucketContext> {

@@ -126,11 +126,16 @@ export class KeyIndex {
     if (leaf.liveBytes < SPARSE_BYTES && this.#leaves.length > 1) this.#repack(Math.max(0, number - 1), 2);
   }
 
-  /** Yields the records from a sort key on, in order. The index must not change during the iteration. */
-  *from(start: SortKey): Generator<readonly [sortKey: SortKey, value: number]> {
-    for (let number = this.#numberOf(start); number < this.#leaves.length; number++) {
+  /**
+   * Yields the records from a sort key on in ascending order, or with `isReverse` those below it in descending order.
+   * The index must not change during the iteration.
+   */
+  *from(start: SortKey, isReverse = false): Generator<readonly [sortKey: SortKey, value: number]> {
+    const step = isReverse ? -1 : 1;
+    for (let number = this.#numberOf(start); number >= 0 && number < this.#leaves.length; number += step) {
       const leaf = this.#leaves[number] as Leaf;
-      for (let slot = leaf.seek(start); slot < leaf.count; slot++) yield [leaf.sortKey(slot), leaf.value(slot)];
+      for (let slot = leaf.seek(start) - Number(isReverse); slot >= 0 && slot < leaf.count; slot += step)
+        yield [leaf.sortKey(slot), leaf.value(slot)];
     }
   }
 

@@ -128,12 +128,12 @@ export class KeyTable implements Entries {
   }
 
   /**
-   * Yields the entries from a sort key on, in key order. Their values may be cut short. The table must be indexed, and
+   * Yields the entries in the order of `KeyIndex.from`. Their values may be cut short. The table must be indexed, and
    * must not be used during the iteration.
    */
-  *inOrder(start: SortKey): Generator<readonly [sortKey: SortKey, key: Key, entry: Entry]> {
+  *inOrder(start: SortKey, isReverse = false): Generator<readonly [sortKey: SortKey, key: Key, entry: Entry]> {
     this.#packNewKeys();
-    for (const [sortKey, place] of (this.#index as KeyIndex).from(start)) {
+    for (const [sortKey, place] of (this.#index as KeyIndex).from(start, isReverse)) {
       const shard = this.#shards[place % SHARDS] as TextMap;
       const keys = shard.keysWithHash(Math.floor(place / SHARDS));
       const key = (

@@ -145,13 +145,13 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('pages-unsorted', 'the pages of the members are merged in key order', 'onlookers', [
     'bucket/list-keys',
-    'found.sort(bySortKey);',
+    'found.sort((a, b) => compare(a.sortKey, b.sortKey));',
     '',
   ]),
   control('pages-overrun', 'a merged page ends where the shortest page of a member ends', 'onlookers', [
     'bucket/list-keys',
-    '(a < b ? a : b)',
-    '(a < b ? b : a)',
+    '(compare(a, b) < 0 ? a : b)',
+    '(compare(a, b) < 0 ? b : a)',
   ]),
   control('swap-ignores-version', 'a swap writes only if the register has the expected version', 'actors/backend', [
     'bucket/swap',

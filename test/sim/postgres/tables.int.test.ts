@@ -126,7 +126,12 @@ function drawExchange(random: Random, tables: Tables, beside?: Exchange): Exchan
     batch,
     follows: random.chance(0.3) ? follows : null,
     reads: some(IDS, 0.3),
-    pages: some([1, 5], 0.3).map((limit) => ({ range, limit, valueBytes: random.pick([0, 1, Infinity]) })),
+    pages: some([1, 5], 0.3).map((limit) => ({
+      range,
+      limit,
+      valueBytes: random.pick([0, 1, Infinity]),
+      isReverse: random.pick([false, true]),
+    })),
     hintsAfter: random.chance(0.5) ? 0 : null,
   };
 }

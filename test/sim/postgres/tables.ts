@@ -281,10 +281,10 @@ export class Tables {
     return [...new Set(ids)].flatMap((id) => tx.get(this.values, id) ?? []);
   }
 
-  #page({ range, limit, valueBytes }: PageRequest): Row[] {
+  #page({ range, limit, valueBytes, isReverse }: PageRequest): Row[] {
     return [...this.values.committed]
       .filter(([id, { bytes }]) => id >= range.from && id < range.to && bytes !== null)
-      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .sort(([a], [b]) => (a < b ? -1 : 1) * (isReverse ? -1 : 1))
       .slice(0, limit)
       .map(([, row]) => ({ ...row, bytes: row.bytes?.slice(0, valueBytes) }));
   }

@@ -64,7 +64,7 @@ export const REDIS_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('lists-past-cut', 'a page ends where the shortest reply of a Redis server was cut', 'restarts', [
     'key-index',
-    'member <= end',
+    'compare(member, end) <= 0',
     'true',
   ]),
   control('lists-partial-index', 'a Redis server answers for a page only from a whole index', 'indexes', [

@@ -116,7 +116,8 @@ export class SimulatedRedis {
       case 'ZADD':
         return this.#onHash('HSET', key, args.toReversed());
       case 'ZRANGEBYLEX':
-        return rangeOf([...hash.keys()], args);
+      case 'ZREVRANGEBYLEX':
+        return rangeOf([...hash.keys()], args, command === 'ZREVRANGEBYLEX');
       case 'HDEL':
       case 'ZREM':
         return args.filter((field) => hash.delete(field)).length;
@@ -135,11 +136,14 @@ export class SimulatedRedis {
 }
 
 /** A bound begins with `[` if it is inclusive, and with `(` otherwise. The upper one is exclusive or `+`. */
-function rangeOf(members: readonly string[], [min = '', max = '', , , count]: readonly string[]): string[] {
+function rangeOf(
+  members: readonly string[],
+  [start = '', end = '', , , count]: readonly string[],
+  isReverse: boolean,
+): string[] {
+  const [min, max] = isReverse ? [end, start] : [start, end];
   const isIn = (member: string): boolean =>
     (member > min.slice(1) || `[${member}` === min) && (max === '+' || member < max.slice(1));
-  return members
-    .filter(isIn)
-    .toSorted()
-    .slice(0, Number(count ?? Infinity));
+  const found = members.filter(isIn).toSorted();
+  return (isReverse ? found.toReversed() : found).slice(0, Number(count ?? Infinity));
 }

@@ -47,6 +47,8 @@ export const DEFECTS = {
   'pages in the order of the encoded keys': ['pages are in key order'],
   'ranges without their start': ['a page includes'],
   'ranges with their end': ['a page includes'],
+  'an ignored direction': ['pages are in key order', 'a page includes', 'valueBytes', 'a page of many'],
+  'a rest above a reverse page': ['a page keeps', 'pages leave out', 'pages return large', 'a page of many'],
   'ignored limits': ['a page keeps to its limit'],
   'a rest that repeats a register': ['a page keeps to its limit'],
   'ignored valueBytes': ['valueBytes cuts'],
@@ -134,10 +136,12 @@ class MemoryClient implements Registers {
     throw (defect === 'a lost reply reported as not applied' ? noQuorum : unknownOutcome)('memory');
   }
 
-  async page(range: KeyRange, limit: number, { valueBytes = Infinity }: PageOptions = {}): Promise<Page> {
+  async page(range: KeyRange, limit: number, options: PageOptions = {}): Promise<Page> {
     const defect = this.#defect;
+    const { valueBytes = Infinity } = options;
+    const isReverse = options.isReverse === true && defect !== 'an ignored direction';
     await this.#store.sleep(5);
-    const keys = this.#keysIn(range);
+    const keys = isReverse ? this.#keysIn(range).toReversed() : this.#keysIn(range);
     const registers: ListedRegister[] = [];
     let [count, size] = [0, 0];
     for (const key of defect === 'ignored limits' ? keys : keys.slice(0, limit)) {
@@ -155,7 +159,10 @@ class MemoryClient implements Registers {
     if (count === keys.length || (registers.length === 0 && defect === 'listings that end at an empty page'))
       return { registers, rest: null };
     const last = sortKeyOfRegister(keys[count - 1] as RegisterKey);
-    const rest = defect === 'a rest that repeats a register' ? { ...range, from: last } : rangeAfter(range, last);
+    const rest =
+      defect === 'a rest that repeats a register'
+        ? { ...range, from: last }
+        : rangeAfter(range, last, isReverse && defect !== 'a rest above a reverse page');
     return { registers, rest };
   }
 

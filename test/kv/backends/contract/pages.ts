@@ -29,7 +29,25 @@ async function create(client: Registers, keys: RegisterKey[], valueOf = (i: numb
 
 const numbered = (count: number): RegisterKey[] => range(count).map((i) => keyOf(i));
 
+/** Lists a range in both directions, which must agree, and returns it in ascending order. */
 async function list(client: Registers, keys: KeyRange, limit = 100, options?: PageOptions): Promise<ListedRegister[]> {
+  const [ascending, descending] = await Promise.all([
+    listOneWay(client, keys, limit, options),
+    listOneWay(client, keys, limit, { ...options, isReverse: true }),
+  ]);
+  assert.deepEqual(descending.map(summaryOf), ascending.map(summaryOf).toReversed());
+  assert.ok(descending.every(({ bytes }, i) => bytes === ascending.at(-1 - i)?.bytes));
+  return ascending;
+}
+
+const summaryOf = ({ key, bytes, version }: ListedRegister): unknown => [key, bytes.length, version];
+
+async function listOneWay(
+  client: Registers,
+  keys: KeyRange,
+  limit: number,
+  options?: PageOptions,
+): Promise<ListedRegister[]> {
   const found: ListedRegister[] = [];
   for (let rest: KeyRange | null = keys, pages = 0; rest !== null; pages++) {
     assert.ok(pages < PAGES_MAX, 'the pages do not end');
@@ -103,9 +121,16 @@ async function listsLatestWrite({ clients }: Store): Promise<void> {
 async function listsLargeValues({ clients: [client, other] }: Store): Promise<void> {
   const created = await create(other, numbered(8), (i) => String(i).repeat(i % 4 === 3 ? 1 : 600_000));
   const found = await list(client, KIND);
-  const summaryOf = ({ key, bytes, version }: ListedRegister): unknown => [key, bytes.length, version];
   assert.deepEqual(found.map(summaryOf), created.map(summaryOf));
   assert.ok(found.every(({ bytes }, i) => bytes === created[i]?.bytes));
+}
+
+/** Some backends check the size of a page only after every 64 registers. */
+async function endsEarlyForSize({ clients: [client, other] }: Store): Promise<void> {
+  const created = await create(other, numbered(70), (i) => String(i % 10).repeat(18_000));
+  assert.deepEqual((await list(client, KIND)).map(summaryOf), created.map(summaryOf));
+  const { registers } = await client.page(KIND, 100, { isReverse: true });
+  assert.ok(registers.length < created.length, 'the page did not end early');
 }
 
 export const PAGE_CHECKS: Readonly<Record<string, Check>> = {
@@ -116,4 +141,5 @@ export const PAGE_CHECKS: Readonly<Record<string, Check>> = {
   'pages leave out deleted registers, and continue after them': skipsDeleted,
   'a page has the latest completed write': listsLatestWrite,
   'pages return large values whole': listsLargeValues,
+  'a page of many values ends early for its size, and its rest continues': endsEarlyForSize,
 };

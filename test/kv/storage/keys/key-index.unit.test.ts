@@ -28,6 +28,8 @@ for (const longShare of [0, 0.1, 1])
       for (const start of ['', random.pick(keys)]) {
         const expected = [...model].filter(([key]) => key >= start).sort(([a], [b]) => (a < b ? -1 : 1));
         assert.deepEqual([...index.from(start)], expected);
+        const below = [...model].filter(([key]) => key < start).sort(([a], [b]) => (a < b ? 1 : -1));
+        assert.deepEqual([...index.from(start, true)], below);
       }
     }
     for (const key of keys) index.delete(key);
