@@ -215,7 +215,7 @@ const scan = (order: string, limit: string): string => `(
       SELECT id, key, version, previous, CASE WHEN octet_length(value) > bytes THEN substring(value FOR bytes) ELSE value END AS value
       FROM quorate_values WHERE namespace = ns AND id >= decode(low, 'base64') AND id < decode(high, 'base64') AND value IS NOT NULL
       ORDER BY ${order} LIMIT greatest(${limit}, 0))`;
-/** A negative limit asks for the last rows of a range. The scan in the other direction has the limit 0, and never starts. */
+/** A negative limit asks for the last rows of a range. The opposite scan has the limit 0, and never starts. */
 const PAGE_ROWS = `SELECT part, most, r.* FROM unnest(string_to_array(from_list, ','), string_to_array(to_list, ','), limits, value_bytes)
         WITH ORDINALITY AS p (low, high, most, bytes, part), LATERAL (${scan('id', 'most')} UNION ALL ${scan('id DESC', '-most')}) r`;
 const PAGES = define(
