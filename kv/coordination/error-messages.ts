@@ -41,6 +41,7 @@ export const COORDINATION_ERRORS = {
   lock_stolen: ['lock_lost', 'The lock on <name> was lost, because another caller took it over.'],
   lock_stopped: ['lock_lost', 'The lock on <name> was lost, because the lock service of this node has ended.'],
   holder_exited: ['lock_lost', 'The lock on <name> was lost, because the process that requested it has exited.'],
+  holder_blocked: ['lock_lost', 'The lock on <name> was lost, because the thread that held it was blocked.'],
   hold_released: ['lock_lost', 'The lock on <name> has been released.'],
   hold_stopping: ['stopped', 'This node is shutting down. Finish the work under the lock on <name>.'],
 

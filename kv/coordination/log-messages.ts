@@ -26,6 +26,7 @@ export interface CoordinationLogFields {
   singleton_killed: { key: string };
   singleton_cast_lost: { key: string; detail: string };
   singleton_class_unregistered: { classId: string };
+  actor_host_blocked: { types: readonly string[]; limitMs: number };
   actor_stuck: { call: string; limitMs: number };
   actor_late_change: { actor: string; isKept: boolean };
   actor_repaired: { actor: string; action: string; by: string };
@@ -88,6 +89,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   singleton_class_unregistered: warn(
     (f) =>
       `All singletons of the class ${f.classId} run on this node, because no other node has registered the class. To spread them, pass modules: startable(${f.classId}) to startQuorate on every node.`,
+  ),
+  actor_host_blocked: error(
+    (f) =>
+      `A thread has been blocked for more than ${f.limitMs} ms, so its actors of ${f.types.join(', ')} move to other instances. Find the code that blocks the event loop, and restart this instance if it does not recover.`,
   ),
   actor_stuck: error(
     (f) =>

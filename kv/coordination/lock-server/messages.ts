@@ -37,7 +37,7 @@ export type ChannelCommand =
 export type ServiceCast = ChannelCommand & { readonly client: Pid; readonly id: number };
 
 /** Why a hold ended. Each is a condition in error-messages.ts. */
-export type LossReason = 'lease_lost' | 'lock_stolen' | 'lock_stopped' | 'holder_exited';
+export type LossReason = 'lease_lost' | 'lock_stolen' | 'lock_stopped' | 'holder_exited' | 'holder_blocked';
 
 /** `unavailable`, `failed`, `lost` and `released` close the channel. */
 export type LockEvent =
@@ -46,6 +46,8 @@ export type LockEvent =
   | { readonly kind: 'failed'; readonly error: SentError }
   | { readonly kind: 'dataSet'; readonly error: SentError | null }
   | { readonly kind: 'stopping' }
+  /** The hold must not count as valid from `suspended` until `resumed` (blocked-hosts.ts). */
+  | { readonly kind: 'suspended' | 'resumed' }
   | { readonly kind: 'lost'; readonly reason: LossReason }
   | { readonly kind: 'released' };
 

@@ -38,6 +38,7 @@ import { LeaseWatcher, type LeaseListener, type LeaseStatus } from '../leases/le
 import { leaseClock, leaseTimes, type Incarnation, type LeaseId, type LeaseRecord } from '../leases/lease.ts';
 import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
 import { log } from '../log-messages.ts';
+import { BlockedHosts } from './blocked-hosts.ts';
 import { isPending, type TrackedRequest } from './local-queue.ts';
 import { LockTable } from './lock-table.ts';
 import {
@@ -100,6 +101,7 @@ export class LockServer
   #lease!: OwnLease;
   #leases!: LeaseWatcher;
   #table!: LockTable;
+  #blockedHosts!: BlockedHosts;
   #announced: LeaseId | null = null;
   #isLeasePermanent = false;
   #phase: Phase = 'running';
@@ -113,6 +115,7 @@ export class LockServer
     this.#lease = new OwnLease(registers, env, leaseTimes(leaseMs), record, this);
     this.#leases = new LeaseWatcher(registers, self, incarnation, this);
     this.#table = new LockTable(registers, env, this.#lease, this.#leases, self.signal);
+    this.#blockedHosts = new BlockedHosts(this.#at, this.#table, leaseMs);
     this.#isLeasePermanent = permanentAfterMs !== undefined;
     if (permanentAfterMs !== undefined) this.#lease.request(permanentAfterMs);
     this.#scheduleSweep();
@@ -172,7 +175,10 @@ export class LockServer
   }
 
   onRenewed(): void {
-    for (const client of this.#clients.values()) this.#sendDeadline(client);
+    for (const client of this.#clients.values()) {
+      this.#blockedHosts.check(client.pid, client.requests, (id, event) => this.#send(client, id, event));
+      this.#sendDeadline(client);
+    }
     const id = this.#lease.current();
     if (id !== this.#announced) this.#table.onLeaseCreated();
     this.#announced = id;

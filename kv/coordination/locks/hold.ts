@@ -58,6 +58,7 @@ export class LockHold implements Hold {
   readonly #channel: Channel;
   readonly #onLost: Grant['onLost'];
   #state: 'held' | 'lost' | 'released' = 'held';
+  #isSuspended = false;
   /** The controller and the reason are created on demand, because most holds end before they are needed. */
   #controller: AbortController | null = null;
   #abortReason: (() => StoreError) | null = null;
@@ -91,12 +92,12 @@ export class LockHold implements Hold {
     return this.#controller.signal;
   }
 
-  /** The deadline has passed while this thread was blocked, and it does not know yet whether the lease was renewed. */
+  /** This thread was blocked, and does not know yet whether the hold is still valid. */
   get isUnconfirmed(): boolean {
-    return this.#state === 'held' && this.lease.remainingMs() === 0;
+    return this.#state === 'held' && this.remainingMs() === 0;
   }
 
-  /** Resolves when the next renewal has arrived, or the hold has ended. */
+  /** Resolves when the next renewal has arrived, or the hold has resumed or ended. */
   nextVerdict(): Promise<void> {
     return (this.#verdict ??= new Promise((resolve) => (this.#onVerdict = resolve)));
   }
@@ -111,7 +112,7 @@ export class LockHold implements Hold {
   }
 
   remainingMs(): number {
-    return this.#state === 'held' ? this.lease.remainingMs() : 0;
+    return this.#state === 'held' && !this.#isSuspended ? this.lease.remainingMs() : 0;
   }
 
   fence(key: unknown, options: FenceOptions = {}): Promise<void> {
@@ -170,7 +171,11 @@ export class LockHold implements Hold {
   onEvent(event: ClientEvent): void {
     if (event.kind === 'dataSet') this.#onDataSet?.(event.error && fromSentError(event.error));
     else if (event.kind === 'stopping') this.#abort(() => this.#errorOf('hold_stopping'));
-    else this.lose(event.kind === 'lost' ? event.reason : 'lock_stopped');
+    else if (event.kind === 'suspended') this.#isSuspended = true;
+    else if (event.kind === 'resumed') {
+      this.#isSuspended = false;
+      this.#giveVerdict();
+    } else this.lose(event.kind === 'lost' ? event.reason : 'lock_stopped');
   }
 
   #close(): void {

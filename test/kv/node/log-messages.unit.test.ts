@@ -236,6 +236,7 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   singleton_cast_lost: [{ ...key, ...detail }],
   singleton_class_unregistered: [{ classId: 'Room' }],
   locks_in_use: [{ locks: 1, names: ['lock "import"'] }],
+  actor_host_blocked: [{ types: ['"cart"'], limitMs: 10_000 }],
   actor_late_change: [false, true].map((isKept) => ({ actor: 'cart("anna")', isKept })),
   actor_message_failed: [
     {
