@@ -14,24 +14,25 @@ import { ignoreStoreError } from '../coordination/retry.ts';
 import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
 import { admit } from '../calls/capacity.ts';
 import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
-import { channelAt } from './channels.ts';
-import { probeWhileAwaited, PROBE_MS } from './cycles.ts';
-import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './events.ts';
-import { superviseHost, type LocalType } from './host.ts';
+import { channelAt } from './routing/channel.ts';
+import { probeWhileAwaited, PROBE_MS } from './calls/cycles.ts';
+import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './events/events.ts';
+import { superviseHost, type LocalType } from './hosting/host.ts';
 import { listing, type Listing } from './listing.ts';
-import { listParked, type ParkedMessage } from './mail/parked.ts';
-import { createSender, registerReceivers, type Receivers } from './send.ts';
-import { labelOf, OPEN, PID, PROBE, REPAIR } from './messages.ts';
+import { listParked, type ParkedMessage } from './messages/parked.ts';
+import { createSender, registerReceivers, type Receivers } from './messages/send.ts';
+import { labelOf } from './address.ts';
+import { OPEN, PID, PROBE, REPAIR } from './calls/call.ts';
 import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
 import type { ActorCallOptions, ActorSendOptions, ActorsOptions, Definition } from './options.ts';
-import { ClassProfile } from './profile.ts';
+import { ClassProfile } from './state/profile.ts';
 import { assertActorKey } from './address.ts';
-import type { Repair } from './repair.ts';
-import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './stored-actors.ts';
+import type { Repair } from './storage/repair.ts';
+import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './state/stored-actors.ts';
 import { createStub } from './stub.ts';
 import { traceRequest } from './tracing.ts';
-import { transactionInContext, type Probe } from './transaction.ts';
-import { watchActor } from './watch-view.ts';
+import { transactionInContext, type Probe } from './state/transaction.ts';
+import { watchActor } from './state/watch-view.ts';
 
 /** The actors of one type. A key is a string of up to 1,024 characters. */
 export interface Actors<A extends Actor> {

@@ -13,7 +13,7 @@ import {
 import { isString } from '../servers/shape.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
 import { Actor, methodsOf, type ActorClass, type ActorMessageOptions, type ActorMigrations } from './actor.ts';
-import { isSqlRunner, type SqlRunner } from './sql-transaction.ts';
+import { isSqlRunner, type SqlRunner } from './messages/sql-transaction.ts';
 
 /** The options of `actors`. They apply to this instance of the application. */
 export interface ActorsOptions<Method = never> {

@@ -4,7 +4,7 @@
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
-import { actorMetricsAt } from '../actors/host.ts';
+import { actorMetricsAt } from '../actors/hosting/host.ts';
 import { proposerName } from '../bucket/names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';

@@ -5,12 +5,12 @@
  *
  * Every method in a cycle sends probes, but only those of the youngest get through, so exactly one call fails.
  */
-import { hasCode } from '../../runtime/index.ts';
-import type { Scheduler, Timer } from '../../runtime/internal.ts';
-import type { StoreError } from '../errors.ts';
-import { actorError } from './error-messages.ts';
-import type { ActorCall, PathStep } from './messages.ts';
-import type { Probe, Transaction } from './transaction.ts';
+import { hasCode } from '../../../runtime/index.ts';
+import type { Scheduler, Timer } from '../../../runtime/internal.ts';
+import type { StoreError } from '../../errors.ts';
+import { actorError } from '../error-messages.ts';
+import type { ActorCall, PathStep } from './call.ts';
+import type { Probe, Transaction } from '../state/transaction.ts';
 
 const FIRST_PROBE_MS = 200;
 export const PROBE_MS = 1000;
@@ -79,7 +79,7 @@ export async function followProbe(
   const { running } = actor;
   const [origin, sender] = [path[0], path.at(-1)] as [PathStep, PathStep];
   if (running === null || !running.awaited?.size) return null;
-  const isFromSender = (call: { readonly path?: readonly PathStep[] }): boolean =>
+  const isFromSender = (call: { readonly path?: readonly PathStep[] | undefined }): boolean =>
     call.path?.at(-1)?.callId === sender.callId;
   // The sender either waits for the running call, or is queued behind it.
   const queued = isFromSender(running) ? null : actor.findQueued(isFromSender);

@@ -1,10 +1,10 @@
 /** Reads the event log of an actor from any node. Each subscriber reads at its own pace, and activates nothing. */
-import { abortWith, interruptible, type Scheduler } from '../../runtime/internal.ts';
-import { assertValidOptions, SIGNAL, type OptionRules } from '../calls/options.ts';
-import { currentScheduler } from '../calls/scheduler.ts';
-import { onStreamsClosed } from '../calls/streams.ts';
-import { retryUntilAvailable } from '../coordination/retry.ts';
-import { decodeValue } from '../key.ts';
+import { abortWith, interruptible, type Scheduler } from '../../../runtime/internal.ts';
+import { assertValidOptions, SIGNAL, type OptionRules } from '../../calls/options.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
+import { onStreamsClosed } from '../../calls/streams.ts';
+import { retryUntilAvailable } from '../../coordination/retry.ts';
+import { decodeValue } from '../../key.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { listRows } from '../../shards/pages.ts';
 import { assertActorKey, labelOf, type Address } from '../address.ts';

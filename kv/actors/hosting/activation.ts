@@ -1,6 +1,6 @@
 /** An actor in memory: its record, its queue of calls, and the parts that few actors need, which are created late. */
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
-import { innerOf, type LocalProcess, type Scheduler, type Timer } from '../../../runtime/internal.ts';
+import { type LocalProcess, type Scheduler, type Timer } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import type { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
@@ -247,7 +247,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
     const self = at.find(at.spawn(ignoreMessages, { link: true }, host.process)) as LocalProcess;
     const writes = { record, rows: () => this.storage, send: (outgoing: Outgoing): void => host.send(outgoing) };
     const instance = new ActorInstance(self, host.profile, writes);
-    innerOf(self).server = new ActivationInfo(host.process.pid, instance);
+    self.server = new ActivationInfo(host.process.pid, instance);
     return new Runner(self, host.process, instance, record);
   }
 

@@ -1,9 +1,9 @@
 /** Makes a host look like a supervisor and an activation like its server, for `processInfo` and the dashboard. */
-import { tuple, type Pid, type Self } from '../../runtime/index.ts';
-import { describeValue, GEN_CALL, nameAtom, type ServerInfo } from '../../runtime/internal.ts';
-import { isRequest, replyTo } from '../../supervisors/server/call.ts';
-import { COUNT_CHILDREN, WHICH_CHILDREN } from '../../supervisors/supervisor/supervisor-process.ts';
-import type { ActorInstance } from './instance.ts';
+import { tuple, type Pid, type Self } from '../../../runtime/index.ts';
+import { describeValue, GEN_CALL, nameAtom, type ServerInfo } from '../../../runtime/internal.ts';
+import { isRequest, replyTo } from '../../../supervisors/server/call.ts';
+import { COUNT_CHILDREN, WHICH_CHILDREN } from '../../../supervisors/supervisor/supervisor-process.ts';
+import type { ActorInstance } from '../state/instance.ts';
 
 /** Lists the processes of a host's actors. */
 type Activations = () => readonly Pid[];

@@ -52,7 +52,7 @@ export async function deliverMessages(actor: Receiver): Promise<void> {
   for (let row; (row = next()) !== null && at.env.now() <= untilMs; ) {
     const [{ key }, message] = [row, messageIn(row.value)];
     if (!quarantine.suspects(message, row.atMs)) await turns.perform(deliverUnsuspected);
-    else await quarantine.run(message, () => turns.perform(() => next()?.key === key && deliverSuspect(actor)));
+    else await quarantine.run(message, () => turns.perform(() => (next()?.key === key ? deliverSuspect(actor) : undefined)));
   }
 }
 

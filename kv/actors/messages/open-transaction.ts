@@ -7,9 +7,9 @@
  * on another connection of a pool, or after a COMMIT or a ROLLBACK between the two. The session keeps no state, so a
  * pooler in transaction mode works.
  */
-import type { Env } from '../../runtime/index.ts';
-import { storeErrorFactory, type StoreErrorFactory } from '../errors.ts';
-import { randomId } from '../random-id.ts';
+import type { Env } from '../../../runtime/index.ts';
+import { storeErrorFactory, type StoreErrorFactory } from '../../errors.ts';
+import { randomId } from '../../random-id.ts';
 
 export const TRANSACTION_ERRORS = {
   actor_transaction_not_run: [

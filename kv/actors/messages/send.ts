@@ -1,25 +1,25 @@
 /** Decides what a message commits with: the running call of an actor, the application's transaction, or nothing. */
-import { currentEnv, refuseNextTurn, type Scheduler } from '../../runtime/internal.ts';
-import { admit } from '../calls/capacity.ts';
-import { assertValidOptions } from '../calls/options.ts';
-import { closedGate, ownPromise } from '../calls/output-gate.ts';
-import { currentScheduler } from '../calls/scheduler.ts';
-import { assertArgument } from '../coordination/error-messages.ts';
-import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
-import { encodeValue, unwrapChecked } from '../key.ts';
-import type { ActorMessageOptions } from './actor.ts';
-import { channelAt } from './channels.ts';
+import { currentEnv, refuseNextTurn, type Scheduler } from '../../../runtime/internal.ts';
+import { admit } from '../../calls/capacity.ts';
+import { assertValidOptions } from '../../calls/options.ts';
+import { closedGate, ownPromise } from '../../calls/output-gate.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
+import { assertArgument } from '../../coordination/error-messages.ts';
+import { isServiceExpected, noServiceError } from '../../coordination/lock-server/client.ts';
+import { encodeValue, unwrapChecked } from '../../key.ts';
+import type { ActorMessageOptions } from '../actor.ts';
+import { channelAt } from '../routing/channel.ts';
 import type { Message, Outgoing } from './message.ts';
-import { actorError } from './error-messages.ts';
-import { assertItemSize } from './item-size.ts';
+import { actorError } from '../error-messages.ts';
+import { assertItemSize } from '../item-size.ts';
 import type { Sender } from './sender.ts';
-import { labelOf } from './messages.ts';
-import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions, type Definition } from './options.ts';
-import { assertActorKey } from './record.ts';
+import { labelOf } from '../address.ts';
+import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions, type Definition } from '../options.ts';
+import { assertActorKey } from '../address.ts';
 import { inserter } from './sql-transaction.ts';
-import { createStub } from './stub.ts';
-import { traceRequest } from './tracing.ts';
-import { transactionInContext, transactionOnStack, type Transaction } from './transaction.ts';
+import { createStub } from '../stub.ts';
+import { traceRequest } from '../tracing.ts';
+import { transactionInContext, transactionOnStack, type Transaction } from '../state/transaction.ts';
 
 /** The actors of one type. */
 export interface Receivers {

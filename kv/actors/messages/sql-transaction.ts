@@ -1,8 +1,8 @@
 /** The `transaction` option of a send, which stores the message in the application's own Postgres transaction. */
-import type { Scheduler } from '../../runtime/internal.ts';
-import { registersAt } from '../coordination/registers.ts';
-import { sortKeyOf } from '../order.ts';
-import { actorError } from './error-messages.ts';
+import type { Scheduler } from '../../../runtime/internal.ts';
+import { registersAt } from '../../coordination/registers.ts';
+import { sortKeyOf } from '../../order.ts';
+import { actorError } from '../error-messages.ts';
 import { contains, insertInTransaction, type SqlQuery } from './open-transaction.ts';
 
 /** A `pg` client, or a function that runs SQL with the parameters `$1`, `$2` and so on, and returns the result. */

@@ -6,9 +6,9 @@
  * redirected to the real state. Private fields, closures and helper objects cannot be searched, so every later use of
  * the copy throws.
  */
-import { kindOf } from '../../runtime/internal.ts';
-import { decodeValue } from '../key.ts';
-import { actorError } from './error-messages.ts';
+import { kindOf } from '../../../runtime/internal.ts';
+import { decodeValue } from '../../key.ts';
+import { actorError } from '../error-messages.ts';
 import type { Fields } from './fields.ts';
 import { tryEncode } from './snapshot.ts';
 

@@ -1,8 +1,8 @@
 /** Encodes an actor's state within its size limit. */
-import { largestPath, termToText, TOO_LARGE } from '../../runtime/internal.ts';
-import { encodeValue, unwrapChecked, VALUE_BYTES_MAX } from '../key.ts';
-import { actorError } from './error-messages.ts';
-import type { ActorTimer } from './record.ts';
+import { largestPath, termToText, TOO_LARGE } from '../../../runtime/internal.ts';
+import { encodeValue, unwrapChecked, VALUE_BYTES_MAX } from '../../key.ts';
+import { actorError } from '../error-messages.ts';
+import type { ActorTimer } from '../storage/head.ts';
 
 /** The limit for state and timers together. It leaves room for the results in a register of 1 MiB. */
 const STATE_BYTES_MAX = 256 * 1024;

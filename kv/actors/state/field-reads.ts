@@ -1,5 +1,5 @@
 /** Observes which of the fields that a state lacks are read by `onActivate`. */
-import { setField } from '../../runtime/internal.ts';
+import { setField } from '../../../runtime/internal.ts';
 import { fieldAt, hasFields, type FieldPath, type Fields } from './fields.ts';
 
 const TRACE_MAX = 1000;

@@ -2,7 +2,7 @@
  * Compares the fields of a stored state with those of the class's initial state. A field that is missing has been
  * deleted by the actor or added by a later version of the class, and only the record can tell which.
  */
-import { isPlain, setField } from '../../runtime/internal.ts';
+import { isPlain, setField } from '../../../runtime/internal.ts';
 
 /** The names that lead to a field through nested plain objects. */
 export type FieldPath = readonly string[];

@@ -8,9 +8,9 @@
  * - Reading any other added field fails. A hook that found `keepFiles: true` missing would delete the files.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { messageOf } from '../../runtime/internal.ts';
-import { StoreError } from '../errors.ts';
-import { actorError } from './error-messages.ts';
+import { messageOf } from '../../../runtime/internal.ts';
+import { StoreError } from '../../errors.ts';
+import { actorError } from '../error-messages.ts';
 import { FieldReads } from './field-reads.ts';
 import { fieldAt, findField, isEmpty, ownerOf, type FieldPath } from './fields.ts';
 

@@ -4,7 +4,7 @@
  * Between calls, a late change is undone, because no call would wait for its write. During a call it is kept, because
  * the callback may be one that this call awaits: a pooled connection keeps the context of the call that opened it.
  */
-import { decodeValue } from '../key.ts';
+import { decodeValue } from '../../key.ts';
 import { tryEncode, type Snapshot } from './snapshot.ts';
 
 export interface StateKeeper {

@@ -2,11 +2,11 @@
  * A stored state as one version of the class sees it: migrated, and with the fields that the class has added. Opening
  * changes nothing in the store.
  */
-import { currentEnv, isThenable } from '../../runtime/internal.ts';
-import type { StoreError } from '../errors.ts';
-import { decodeValue } from '../key.ts';
+import { currentEnv, isThenable } from '../../../runtime/internal.ts';
+import type { StoreError } from '../../errors.ts';
+import { decodeValue } from '../../key.ts';
 import { encodeState } from './encode-state.ts';
-import { actorError } from './error-messages.ts';
+import { actorError } from '../error-messages.ts';
 import {
   addedFields,
   copyField,
@@ -18,9 +18,9 @@ import {
   replacedFields,
   type FieldPath,
 } from './fields.ts';
-import { labelOf } from './messages.ts';
+import { labelOf } from '../address.ts';
 import type { ClassProfile, InitialState } from './profile.ts';
-import { stateVersionOf, type StateLayout, type Head } from './record.ts';
+import { stateVersionOf, type StateLayout, type Head } from '../storage/head.ts';
 import { hasTime, type Computed } from './repeatable.ts';
 
 export type StoredState = Pick<Head, 'state' | 'layout'>;

@@ -2,7 +2,7 @@
  * The methods that are running on one actor's object: at most one that may change it, and any number of read-only
  * methods. They share `this`, so a use of `this` has to be attributed to one of them.
  */
-import { actorError } from './error-messages.ts';
+import { actorError } from '../error-messages.ts';
 import { transactionInContext, transactionOnStack, type Transaction, type TransactionOwner } from './transaction.ts';
 
 export class RunningMethods {

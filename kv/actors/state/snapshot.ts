@@ -1,5 +1,5 @@
 /** The state and the rows of an actor at one moment, as a read-only method sees them. */
-import { decodeValue, encodeValue } from '../key.ts';
+import { decodeValue, encodeValue } from '../../key.ts';
 import type { RowSource } from '../../shards/pages.ts';
 
 export class Snapshot {
