@@ -219,7 +219,10 @@ end:
   :: atomic { phase == SERVING && owns && written < ENTRIES && (next < from + SLOTS || isOff(RING_SPACE)) ->
        if :: r = 0 :: ROWS > 1 -> r = 1 fi;
        if :: i = 0 :: i = written + 1 :: stored[r] -> i = stored[r] fi;
-       if :: d_step { writeEntry(r, i, true) } :: d_step { PARTS > 1 && !rows.partNumber -> writeEntry(r, i, false) } fi;
+       if
+       :: d_step { writeEntry(r, i, true) }
+       :: d_step { PARTS > 1 && !rows.partNumber -> writeEntry(r, i, false) }
+       fi;
        r = 0; i = 0 }
   :: d_step { phase == WRITTEN && slot.number == next && (slot.epoch == me || isOff(ENTRY_EPOCH)) ->
        knownBy[at(next)] = knownBy[at(next)] | only(me); replay(); phase = SERVING }
