@@ -14,7 +14,7 @@ import { DirectoryInUse, lockDirectory, type DirectoryLock } from './directory-l
 import { storageError, unusable } from './error-messages.ts';
 import { generationOf, TableFiles } from './files.ts';
 import type { HardState } from './hard-state.ts';
-import { readJson, writeJson } from './json-file.ts';
+import { readJson, writeJson, type JsonFile } from './json-file.ts';
 import type { LogMark } from './log-marks.ts';
 import { withTimeout } from './timeout.ts';
 
@@ -51,7 +51,7 @@ export class DataDirectory {
    * Reads the hard state, or returns null for a new directory. Rejects with `state_damaged`, `state_foreign` and errors
    * of the file system.
    */
-  async load(): Promise<HardState | null> {
+  async load(): Promise<JsonFile<HardState> | null> {
     const names = await this.#directory.list();
     if (names.includes(HARD_STATE)) {
       // The previous process may have been killed between the rename and the sync.
@@ -70,8 +70,8 @@ export class DataDirectory {
   }
 
   /** The list is empty if the file is missing or corrupt. The peers then send their marks. */
-  loadMarks(): Promise<readonly LogMark[]> {
-    return readJson<readonly LogMark[]>(this.#directory, LOG_MARKS).catch(() => []);
+  async loadMarks(): Promise<readonly LogMark[]> {
+    return (await readJson<readonly LogMark[]>(this.#directory, LOG_MARKS).catch(() => null))?.value ?? [];
   }
 
   /** Calls must not overlap. The file is not synced, because that would delay the votes of this node. */
@@ -145,7 +145,7 @@ export async function inspectDataDirectory(path: string): Promise<DirectoryConte
     const directory = directoryAt(path, realEnv);
     const hasTables = (await tableFilesIn(path, realEnv)).length > 0;
     if (!hasTables && !(await directory.list()).includes(HARD_STATE)) return null;
-    const hard = await readJson<HardState>(directory, HARD_STATE).catch(() => null);
+    const hard = (await readJson<HardState>(directory, HARD_STATE).catch(() => null))?.value;
     // A node that has never been a member has only empty table files.
     const isUnused = hard?.syncedEpoch === 0 && hard.generation === 1;
     const isRelocated = hard?.place !== undefined && hard.place !== (await placeOf(path));

@@ -41,7 +41,7 @@ export async function recover(files: TableFiles, me: Member, env: Env, onProgres
     if (!names.includes(name)) throw storageError('file_missing', { path: `${directory.path}/${name}` });
   };
   assertExists(files.manifest);
-  const manifest = await readJson<Manifest>(directory, files.manifest);
+  const { value: manifest } = await readJson<Manifest>(directory, files.manifest);
   files.listedIn(manifest).forEach(assertExists);
   const recovery = new Recovery(files, me, env, onProgress);
   for (const checkpoint of manifest.checkpoints) await recovery.readCheckpoint(checkpoint);

@@ -84,12 +84,15 @@ export class Replica {
     try {
       await withTimeout(slot.closed, env);
       if (dataDir !== null) directory = await DataDirectory.open(dataDir, env, isLocal ? name : undefined);
-      const found = directory === null ? slot.hard : await withTimeout(directory.load(), env);
+      const file = directory === null ? null : await withTimeout(directory.load(), env);
+      const found = directory === null ? slot.hard : (file?.value ?? null);
       let hard = hardStateAtStart(found, options);
       const place =
         dataDir === null || env.directory !== undefined ? undefined : await withTimeout(placeOf(dataDir), env);
       if (place !== undefined && place !== hard.place) hard = { ...hard, place };
-      if (directory !== null && hard !== found) await withTimeout(directory.save(hard), env);
+      // The present format locks earlier releases out, before this one changes a key.
+      if (directory !== null && (hard !== found || file?.isOutdated === true))
+        await withTimeout(directory.save(hard), env);
       const replica = new Replica(options, slot, directory, hard);
       if (directory !== null && found !== null && !isLocal)
         replica.marks = replica.#savedMarks = await withTimeout(directory.loadMarks(), env);

@@ -49,8 +49,8 @@ export interface Backup extends BackupHeader {
   close(): Promise<void>;
 }
 
-/** The number keeps release 0.1.0 from restoring actor records that it cannot read. */
-const VERSION = 2;
+/** The number keeps earlier releases from restoring actors that they cannot read. */
+const VERSION = 3;
 const SIGNATURE = /^\{"format":"quorate-backup","version":(\d+),/;
 const CHUNK_BYTES = 64 * 1024;
 

@@ -36,7 +36,8 @@ function replace(target: string, source: string): void {
 
 /** Marks are sent at intervals, so a voter that stops at once would not know that the member has written. */
 async function untilWitnessed(witness: string, member: string, count: number): Promise<void> {
-  const read = <T>(path: string, name: string): Promise<T> => readJson<T>(openDirectory(path, Date.now), name);
+  const read = async <T>(path: string, name: string): Promise<T> =>
+    (await readJson<T>(openDirectory(path, Date.now), name)).value;
   const { id } = await read<HardState>(member, 'hard-state');
   const readMarks = (): Promise<LogMark[]> => read<LogMark[]>(witness, 'log-marks').catch(() => []);
   await until(async () => (await readMarks()).some((mark) => mark.id === id && mark.changes >= count));

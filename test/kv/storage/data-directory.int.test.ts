@@ -1,6 +1,7 @@
 /** Tests the hard state in a real directory, and resetting that directory. */
 import assert from 'node:assert/strict';
 import { execSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -12,7 +13,8 @@ import {
 } from '../../../kv/storage/data-directory.ts';
 import { defaultDataDir } from '../../../kv/storage/default-directory.ts';
 import { createHardState, type HardState } from '../../../kv/storage/hard-state.ts';
-import { openDirectory, realEnv } from '../../../runtime/internal.ts';
+import { Replica, replicaClosed } from '../../../kv/storage/replica.ts';
+import { openDirectory, realEnv, type Scheduler } from '../../../runtime/internal.ts';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { mountDrive, skipWithoutDrives } from '../../kit/privileged.ts';
 import { unlessSoak } from '../../kit/soak.ts';
@@ -21,7 +23,7 @@ const HARD: HardState = { ...createHardState('id', 'n1@host', 'disk'), syncedEpo
 
 async function load(path: string): Promise<HardState | null> {
   const directory = await DataDirectory.open(path, realEnv);
-  return directory.load().finally(() => directory.close());
+  return (await directory.load().finally(() => directory.close()))?.value ?? null;
 }
 
 /** Creates the directory of a stopped member, with one table file. */
@@ -124,4 +126,21 @@ test("the default directory is named after the node, in the user's state directo
   const unset = defaultDataDir('n1', {});
   assert.ok(unset.endsWith('/.local/state/quorate/n1'));
   for (const XDG_STATE_HOME of ['', 'relative']) assert.equal(defaultDataDir('n1', { XDG_STATE_HOME }), unset);
+});
+
+test('a start locks earlier releases out, even if the hard state has not changed', async () => {
+  const [dataDir, at] = [temporaryDirectory(), {} as Scheduler];
+  const path = join(dataDir, 'hard-state');
+  const start = async (): Promise<string> => {
+    (await Replica.open(at, { name: HARD.name, dataDir, storage: 'disk', env: realEnv })).close();
+    await replicaClosed(at);
+    return readFile(path, 'utf8');
+  };
+  const current = await start();
+  for (const format of [4, 5]) {
+    const body = JSON.stringify({ format, value: await load(dataDir) });
+    await writeFile(path, `${createHash('sha256').update(body).digest('hex')}\n${body}`);
+    assert.equal(await start(), current);
+    assert.ok(!current.includes(body));
+  }
 });

@@ -236,7 +236,7 @@ test('the directory of a larger cluster is refused', async (t) => {
   await node.ready();
   await node.stop();
   const directory = await DataDirectory.open(application.dataDir, realEnv);
-  const hard = await directory.load();
+  const hard = (await directory.load())?.value;
   assert.ok(hard?.config);
   await directory.save({ ...hard, config: { ...hard.config, size: 3 } });
   await directory.close();

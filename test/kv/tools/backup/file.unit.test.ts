@@ -13,8 +13,8 @@ import { realEnv } from '../../../../runtime/internal.ts';
 const HEADER = { createdAt: '2027-01-01T00:00:00.000Z', buckets: ['Bücher'] };
 const ENTRY: BackupEntry = { bucket: 'Bücher', key: 'k', value: 'v', writeOnce: true, until: null, parent: null };
 /** Files in this format exist outside the repository, so a change to these lines needs a new format version. */
-const VERSION_2 =
-  '{"format":"quorate-backup","version":2,"createdAt":"2027-01-01T00:00:00.000Z","buckets":["Bücher"]}\n' +
+const VERSION_3 =
+  '{"format":"quorate-backup","version":3,"createdAt":"2027-01-01T00:00:00.000Z","buckets":["Bücher"]}\n' +
   '{"bucket":"Bücher","key":"aw==","value":"dg==","writeOnce":true,"until":null,"parent":null}\n';
 
 const withChecksum = (body: string): string =>
@@ -29,11 +29,11 @@ function newPath(context: TestContext): string {
   return join(directory, 'backup');
 }
 
-test('the file has format version 2 and only its owner can read it', async (context) => {
+test('the file has format version 3 and only its owner can read it', async (context) => {
   const path = newPath(context);
   writeFileSync(path, 'an earlier file', { mode: 0o644 });
   await write(path, [ENTRY]);
-  assert.equal(readFileSync(path, 'utf8'), withChecksum(VERSION_2));
+  assert.equal(readFileSync(path, 'utf8'), withChecksum(VERSION_3));
   assert.equal(statSync(path).mode & 0o777, 0o600);
 });
 
@@ -55,7 +55,7 @@ test('entries are read back byte for byte, in batches of bounded size', async (c
 
 test('every truncation and every changed byte is refused', async (context) => {
   const path = newPath(context);
-  const whole = Buffer.from(withChecksum(VERSION_2));
+  const whole = Buffer.from(withChecksum(VERSION_3));
   for (const [i, byte] of whole.entries())
     for (const damaged of [whole.subarray(0, i), whole.with(i, byte ^ 1)]) {
       writeFileSync(path, damaged);
@@ -67,8 +67,8 @@ test('the error distinguishes another file type, another version and a malformed
   const path = newPath(context);
   const cases = {
     not_a_backup: 'some text',
-    backup_version: VERSION_2.replace('"version":2', '"version":3'),
-    backup_damaged: `${VERSION_2}{"bucket":"Bücher"}\n`,
+    backup_version: VERSION_3.replace('"version":3', '"version":4'),
+    backup_damaged: `${VERSION_3}{"bucket":"Bücher"}\n`,
   };
   for (const [condition, body] of Object.entries(cases)) {
     writeFileSync(path, withChecksum(body));
@@ -84,7 +84,7 @@ test('a failed backup keeps the earlier file and leaves no temporary file', asyn
     await Promise.reject(new RangeError());
   }
   await assert.rejects(writeBackup(realEnv, path, HEADER, failing()), RangeError);
-  assert.equal(readFileSync(path, 'utf8'), withChecksum(VERSION_2));
+  assert.equal(readFileSync(path, 'utf8'), withChecksum(VERSION_3));
   assert.deepEqual(readdirSync(dirname(path)), ['backup']);
 });
 
