@@ -54,7 +54,7 @@ export const POSTGRES_ERRORS = {
   ],
   postgres_former_running: [
     'no_quorum',
-    'An instance of quorate 0.1.0 is using this namespace. To upgrade, stop all instances, then start the new ones.',
+    'An earlier version of quorate is using this namespace. To upgrade, stop all instances, then start the new ones.',
   ],
   postgres_several_schemas: [
     'backend_unavailable',

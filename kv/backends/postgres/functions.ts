@@ -7,7 +7,7 @@
  */
 import { CLOCK_SKEW, HINTED_BATCHES_MAX, RETENTION, WRITER_RETENTION } from './exchange.ts';
 
-export const SUFFIX = '_2';
+export const SUFFIX = '_3';
 /** Raise it when a function changes within a format. A start replaces the functions of a lower revision. */
 export const REVISION = 1;
 export const BATCHES_PER_LAP = 256;

@@ -1,16 +1,17 @@
 /**
- * Creates the row of a namespace, or moves its registers from the table of format 1 in one transaction. The
- * instance does this itself, because only it can compute sort keys. The old tables stay for the other namespaces.
+ * Creates the row of a namespace, or upgrades the namespace in one transaction, which locks earlier versions out. The
+ * instance does this itself, because only it can compute the sort keys for the registers of format 1. The old tables
+ * and functions stay for the other namespaces.
  */
 import { sortKeyOfRegister } from '../register-order.ts';
 import type { Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
-import { CLOCK, LOCATION } from './functions.ts';
+import { CLOCK, DATABASE, LOCATION } from './functions.ts';
 import { beginTurn } from './schema.ts';
 import { fromBase64, listOf, quoteName } from './sql.ts';
 import { FORMAT, SEQUENCE } from './tables.ts';
 
-/** With the default lease, an instance of format 1 writes every 3 s. */
+/** With the default lease, an instance of an earlier version writes every 3 s. */
 const QUIET_MS = 4000;
 const MOVED_AT_ONCE = 2000;
 /** This bounds the memory for the keys, and the time that one statement takes to copy the values. */
@@ -22,26 +23,41 @@ export async function prepareNamespace(query: Query, schema: string, namespace: 
   const current = `SELECT FROM ${quoteName(schema)}.quorate_namespaces WHERE ${own} AND format >= ${FORMAT}`;
   if ((await query(current)).length > 0) return;
   await beginTurn(query, `${quoteName(schema)}, pg_temp`, namespace);
-  // The old counter is the time of the last write. The planner's settings do not rely on statistics of the old table.
+  // The time of the last write is the counter in format 1, and that of the last batch in format 2. The planner's
+  // settings do not rely on statistics of the old table.
   const [found] = await query<{ format: string; quiet: string }>(
     `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') IN ('off', 'local');
      SET LOCAL enable_seqscan = off; SET LOCAL enable_nestloop = off; SET LOCAL jit = off;
      INSERT INTO quorate_namespaces (namespace, counter, generation, format) VALUES ('${namespace}', 0, ${CLOCK}, 0)
      ON CONFLICT DO NOTHING;
-     SELECT format::text, (abs(${CLOCK} - counter) >= ${1000 * QUIET_MS})::text AS quiet
+     SELECT format::text, (abs(${CLOCK} - greatest(counter, (SELECT max(written) FROM quorate_batches WHERE ${own})))
+       >= ${1000 * QUIET_MS})::text AS quiet
      FROM quorate_namespaces WHERE ${own} FOR UPDATE`,
   );
   const format = Number(found?.format);
   if (format >= FORMAT) return void (await query('COMMIT'));
   // The migration locks the former version out, so a single new instance would take down a running fleet.
   if (found?.quiet !== 'true') throw postgresError('postgres_former_running', {});
-  if (format > 0) await moveRegisters(query, namespace);
-  await recordServer(query, namespace);
-  // An old instance that was paused finds the counter lower than before, and so trusts no read of the emptied table.
+  if (format === 1) await moveRegisters(query, namespace);
+  await (format === 2 ? takeOver(query, namespace) : recordServer(query, namespace));
+  // An instance of format 1 that was paused finds the counter lower than before, and so trusts no read of the emptied
+  // table. A batch of format 2 that has already checked the format finds another base, and is rolled back.
   await query(
     `UPDATE quorate_namespaces SET format = ${FORMAT}, counter = 0, counter_copy = 0,
-       base = greatest(counter, ${CLOCK}) - nextval('${SEQUENCE}') WHERE ${own};
+       base = greatest(base + 1, greatest(counter, ${CLOCK}) - nextval('${SEQUENCE}')) WHERE ${own};
      COMMIT`,
+  );
+}
+
+/**
+ * The lock waits for the transactions that have already written a register, which would otherwise commit after the
+ * upgrade. Format 2 located the server's row by a file node. A row that does not match still shows a recovery.
+ */
+async function takeOver(query: Query, namespace: string): Promise<void> {
+  await query(
+    `LOCK TABLE quorate_values IN SHARE MODE;
+     UPDATE quorate_servers SET location = ${LOCATION}
+     WHERE namespace = '${namespace}' AND location = ${DATABASE} || ' ' || pg_relation_filenode('quorate_namespaces')`,
   );
 }
 

@@ -26,7 +26,7 @@ const FUNCTION_NAMES: readonly string[] = FUNCTIONS.match(/(?<=^CREATE OR REPLAC
 /** A schema that has quorate's tables. */
 interface Found {
   readonly name: string;
-  /** Whether the tables have the present format. */
+  /** Whether the tables are newer than format 1, which did not record the format of a namespace. */
   readonly hasFormat: boolean;
   /** Whether nothing is missing, and the functions have the present revision. */
   readonly isCurrent: boolean;

@@ -2,11 +2,11 @@
  * The tables, and their formats. Each namespace has its own format, so applications that share the tables are upgraded
  * one at a time (migration.ts).
  */
-import { DATABASE, FUNCTIONS, LOCATION } from './functions.ts';
+import { FUNCTIONS } from './functions.ts';
 import { protectTables } from './privileges.ts';
 
-/** Version 0.1.0 wrote format 1. */
-export const FORMAT = 2;
+/** Version 0.1.0 wrote format 1. Version 0.2.0 wrote format 2, which has the same tables but other actor registers. */
+export const FORMAT = 3;
 
 export const TABLES: readonly string[] = [
   'quorate_namespaces',
@@ -27,7 +27,7 @@ const CHURNS = 'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_thresho
 //   message that the old instance logs.
 // - quorate_servers: It is unlogged, so its rows survive a clean restart, but are missing after a crash, on a promoted
 //   standby and in a base backup. A restored dump has the rows, in another `location`. In those cases writes may have
-//   been lost, which is called a recovery. Version 0.2.0 located the row by a file node, which the UPDATE converts.
+//   been lost, which is called a recovery.
 // - quorate_values: The registers, by sort key. No index has a column that changes, so updates stay in their page.
 // - quorate_batches: The outcome of each writer's last batch. `lap` changes every few hundred batches, so that a lookup
 //   does not visit all the old versions of the row that a long snapshot keeps.
@@ -106,6 +106,4 @@ CREATE UNLOGGED TABLE IF NOT EXISTS quorate_hints (
 ) WITH (${CHURNS});
 ALTER TABLE quorate_hints ALTER COLUMN datagrams SET STORAGE EXTERNAL;
 CREATE INDEX IF NOT EXISTS quorate_hints_by_follower ON quorate_hints (follower, written);
-UPDATE quorate_servers SET location = ${LOCATION}
-WHERE location = ${DATABASE} || ' ' || pg_relation_filenode('quorate_namespaces');
 ${FUNCTIONS}${protectTables([...TABLES, SEQUENCE])}`;

@@ -1,5 +1,7 @@
-/** The migration of format 1. test/compatibility checks that an application finds all its data afterward. */
+/** The migration of formats 1 and 2. test/compatibility checks that an application finds all its data afterward. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import pg from 'pg';
 import { Client, type PgModule, type Query } from '../../../../kv/backends/postgres/client.ts';
@@ -9,8 +11,9 @@ import { prepareSchema } from '../../../../kv/backends/postgres/schema.ts';
 import { readPostgres } from '../../../../kv/backends/postgres/settings.ts';
 import { fromBase64 } from '../../../../kv/backends/postgres/sql.ts';
 import { sortKeyOfRegister } from '../../../../kv/backends/register-order.ts';
-import { kv, withLock } from '../../../../kv/index.ts';
+import { kv, POSTGRES_SCHEMA, withLock } from '../../../../kv/index.ts';
 import type { QuorateError } from '../../../../runtime/index.ts';
+import { repositoryRoot } from '../../../../scripts/repository.ts';
 import { errorWith } from '../../../kit/errors.ts';
 import { PostgresServer, skipWithoutPostgres, type Database } from '../../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../../kit/programs.ts';
@@ -122,6 +125,53 @@ describe('tables of format 1', { skip }, () => {
     await server.query(error.message.slice(error.message.indexOf('BEGIN;')), db.urlOf('owner'));
     assert.equal(await (await start(t, db.urlOf('web')))(() => kv.set('key', 1)), 1);
     assert.deepEqual(await digestOf(db, 'quorate_values', LIVE), live);
+  });
+});
+
+describe('a namespace of format 2', { skip }, () => {
+  const dump = join(repositoryRoot, 'test', 'compatibility', 'fixtures', '0.2.0', 'postgres', 'dump.sql');
+  const FORMAT_2 = (
+    readFileSync(dump, 'utf8').match(/^CREATE FUNCTION .*?\$\$;$|^(?:CREATE|ALTER) [^;]*;/gms) ?? []
+  ).join('\n');
+  /** The first batch has no writes. Each later one creates a register. */
+  const writeBatch = (batch: number): string => {
+    const lists = batch === 1 ? "'', '', '', '{}'" : `'AAA${batch}', 'AAA${batch}', 'AAAA', '{0}'`;
+    return `SELECT quorate_write_2('public', 'app', 'writer', ${batch}, (SELECT epoch FROM quorate_servers), 0, ${lists});`;
+  };
+  const WAIT = 'UPDATE quorate_batches SET written = written - 4000000;';
+  const createNamespace = (): Promise<Database> =>
+    server.createDatabase(`${FORMAT_2} INSERT INTO quorate_namespaces VALUES ('app', 0, 1, 2, 0, 0);
+      ${writeBatch(1)} ${writeBatch(2)}`);
+  const countRegisters = async (db: Database): Promise<number> => (await db.query('SELECT FROM quorate_values')).length;
+
+  it('is upgraded when the old version has stopped writing, which then cannot write', async () => {
+    const db = await createNamespace();
+    await db.query(`UPDATE quorate_batches SET written = ${CLOCK} + 3000000`);
+    await assert.rejects(migrate(db), errorWith('no_quorum', { condition: 'postgres_former_running' }));
+    await db.query(writeBatch(3) + WAIT);
+    await migrate(db);
+    await db.query(writeBatch(4));
+    assert.equal(await countRegisters(db), 2);
+  });
+
+  it('is upgraded after the writes in flight, and rolls back a batch that has only checked the format', async (t) => {
+    const db = await createNamespace();
+    await db.query(WAIT);
+    // The new functions are created first, because that locks tables too.
+    await db.query(POSTGRES_SCHEMA);
+    const open = new pg.Client(db.urlOf());
+    await open.connect();
+    t.after(() => open.end());
+    await open.query("BEGIN; INSERT INTO quorate_values VALUES ('app', 'sent', 1, 0, 'sent', '')");
+    const untilWaiting = (count: number): Promise<void> =>
+      until(async () => (await db.query('SELECT FROM pg_locks WHERE NOT granted')).length === count);
+    const migrating = migrate(db);
+    await untilWaiting(1);
+    const late = assert.rejects(db.query(writeBatch(3)), /came too late/);
+    await untilWaiting(2);
+    await open.query('COMMIT');
+    await Promise.all([migrating, late]);
+    assert.equal(await countRegisters(db), 2);
   });
 });
 

@@ -137,7 +137,8 @@ test(
     await first.quorate.stop();
     await db.query(`GRANT SELECT ON quorate_values TO anon;
     UPDATE quorate_servers SET location = split_part(location, ' ', 1) || ' ' || pg_relation_filenode('quorate_namespaces');
-    UPDATE pg_proc SET prosrc = 'BEGIN RETURN NULL; END' WHERE proname = 'quorate_read_2'`);
+    UPDATE quorate_namespaces SET format = 2; UPDATE quorate_batches SET written = written - 4000000;
+    UPDATE pg_proc SET prosrc = 'BEGIN RETURN NULL; END' WHERE proname = 'quorate_read_3'`);
     const [same, beside] = [await start(t, db.urlOf()), await start(t, db.urlOf(), { namespace: 'new' })];
     assert.deepEqual([schemaOf(same), schemaOf(beside), await same(() => kv.get('key'))], ['public', 'public', 1]);
     assert.deepEqual([await exposedIn(db), same.log.has('backend_recovered')], [['table'], false]);
