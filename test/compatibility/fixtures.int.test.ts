@@ -150,9 +150,11 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
     assertWhole(postgres, [{ postgres: (await loadDump(t, postgres)).url }]),
   );
 
-  test(`the files of three Redis servers open whole (${version})`, { skip: skipWithoutRedis() }, async (t) =>
-    assertWhole(redis, [{ redis: urlsOf(await loadRedisFiles(t, redis)) }]),
-  );
+  test(`the files of three Redis servers open whole (${version})`, { skip: skipWithoutRedis() }, async (t) => {
+    const servers = await loadRedisFiles(t, redis);
+    await assertWhole(redis, [{ redis: urlsOf(servers) }]);
+    for (const server of servers) assert.equal(await (await server.connect()).hGet('quorate:default', 'format'), '3');
+  });
 }
 
 test('negative control: a lost key or a lost pause fails the check', async () => {

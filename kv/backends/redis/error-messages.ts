@@ -51,10 +51,10 @@ export const REDIS_ERRORS = {
     'no_quorum',
     'The Redis servers hold a copy of the store at <known>. Run them at those addresses, or empty them to start a new store.',
   ],
-  redis_upgrade_blocked: ['no_quorum', 'The data of version 0.1.0 cannot be upgraded yet. <detail>'],
+  redis_upgrade_blocked: ['no_quorum', 'The data of an earlier version cannot be upgraded yet. <detail>'],
   redis_former_running: [
     'no_quorum',
-    'An instance of quorate 0.1.0 is using this namespace. To upgrade, stop all instances, then start the new ones.',
+    'An earlier version of quorate is using this namespace. To upgrade, stop all instances, then start the new ones.',
   ],
   redis_majority_lost: [
     'no_quorum',

@@ -22,6 +22,7 @@ import {
 } from './plan.ts';
 import { SILENCE_MS } from './server.ts';
 import type { ServerPool } from './server-pool.ts';
+import type { Status } from './status.ts';
 import { transferState } from './transfer.ts';
 
 const POLL_MS = 1000;
@@ -31,7 +32,7 @@ const POLL_SOON_MS = 25;
 const SLOW_SERVER_MS = 250;
 /** An outage of one server is logged only if it lasts longer than this. */
 const WARN_AFTER_MS = 3000;
-/** With the default lease, an instance of version 0.1.0 writes every 3 s. */
+/** With the default lease, an instance of an earlier version writes at least every 3 s. */
 const QUIET_MS = 4000;
 
 export interface RedisHost extends BackendHost {
@@ -100,7 +101,7 @@ export class Membership {
     this.#listener = listener;
   }
 
-  /** Rejects with `redis_settings`, and with `no_quorum` while version 0.1.0 is writing. */
+  /** Rejects with `redis_settings`, and with `no_quorum` while an earlier version is writing. */
   async start(): Promise<void> {
     await this.#pool.poll(this.#seeds, SILENCE_MS);
     const problems = this.#seeds.map((seed) => this.#pool.problemOf(seed, null));
@@ -124,14 +125,15 @@ export class Membership {
     this.#isStarted = true;
   }
 
-  /** The upgrade locks version 0.1.0 out, so a single new instance would take down a running fleet. */
+  /** The upgrade locks earlier versions out, so a single new instance would take down a running fleet. */
   async #assertFormerStopped(): Promise<void> {
     const { env } = this.#host;
     const before = this.#pool.statuses();
+    const writesOf = ({ clock, progress }: Status): string => clock + progress;
     for (const endMs = env.now() + QUIET_MS; env.now() < endMs; await this.#pool.poll(this.#seeds, SLOW_SERVER_MS)) {
       const inUse = [...this.#pool.statuses()].filter(([, { isTrusted }]) => isTrusted);
       if (inUse.length === 0 || !inUse.every(([, { needsUpgrade }]) => needsUpgrade)) return;
-      if (inUse.some(([address, { clock }]) => clock !== (before.get(address)?.clock ?? clock)))
+      if (inUse.some(([address, status]) => writesOf(status) !== writesOf(before.get(address) ?? status)))
         throw redisError('redis_former_running', {});
       await sleep(env, POLL_WITHOUT_QUORUM_MS);
     }

@@ -5,7 +5,7 @@
  * The data of a namespace is one hash, so a server loses all of it or nothing. Each register is a field `k<key>`
  * (encoding.ts). The other fields are:
  *
- *   format                   `FORMAT`. Every script refuses a hash with another format.
+ *   format                   `FORMAT`. Only `status` and `upgrade` accept an earlier one, and no script a later one.
  *   member, run              the member id, and the `run_id` of the server process in which the data is trusted
  *   claim                    what the server's next member id is made from (config.ts)
  *   epoch, configuration     the newest configuration that the server has adopted
@@ -31,7 +31,9 @@ import { NEXT_CONFIG_KEY } from './config.ts';
 import { INDEX_BUILT } from './status.ts';
 
 /** Version 0.1.0 wrote no format, and called the fields `member` and `configuration` `id` and `config`. */
-const FORMAT = '2';
+const FORMAT = '3';
+/** Version 0.2.0 had the same fields, but stored actors in other registers. */
+const FORMER_FORMAT = '2';
 /**
  * Version 0.1.0 parses the field `config` as JSON before it uses a server. It reports the syntax error, which quotes a
  * text of up to 20 characters.
@@ -52,7 +54,7 @@ const SNAPSHOT_IDLE_MS = 60_000;
 const MARKER = '\u0100';
 
 /** The run id is read inside each script, because the server may restart between two commands. */
-const PRELUDE = `
+const IN_ANY_FORMAT = `
 local HASH, INDEX, BEFORE, NEXT_CONFIG = KEYS[1], KEYS[2], KEYS[3], 'k${NEXT_CONFIG_KEY}'
 local NO_EPOCH, NO_ROUND, NO_BALLOT = string.rep('0', 8), string.rep('0', 16), string.rep('0', 40)
 local info = redis.call('INFO', 'server')
@@ -61,7 +63,8 @@ local function microseconds() return string.match(info, 'server_time_usec:(%d+)'
 local function startsWith(text, prefix) return string.sub(text or '', 1, #prefix) == prefix end
 
 local head = redis.call('HMGET', HASH, 'format', 'member', 'epoch', 'writes', 'resumedAt')
-if head[1] and head[1] ~= '${FORMAT}' then return false end
+local isFormer = head[1] == '${FORMER_FORMAT}'
+if head[1] and head[1] ~= '${FORMAT}' and not isFormer then return false end
 local id, epoch, writes, resumedAt = head[2], head[3] or NO_EPOCH, head[4] or NO_ROUND, head[5] or ''
 local session = run .. ' ' .. (id or '') .. ' ' .. resumedAt .. ' '
 
@@ -88,6 +91,10 @@ local function indexState()
   return marker and string.sub(marker, #'${MARKER}' + 1)
 end
 local function markIndex(state) redis.call('ZADD', INDEX, '0', '${MARKER}' .. state) end
+`;
+
+const PRELUDE = `${IN_ANY_FORMAT}
+if isFormer then return false end
 `;
 
 /**
@@ -430,7 +437,7 @@ return 'ok'
  * Returns the server's status (status.ts). ARGV: random characters for a new claim or index, 1 to test that the server
  * accepts writes, and the session and progress that the caller has seen.
  */
-const STATUS = `${PRELUDE}
+const STATUS = `${IN_ANY_FORMAT}
 distrustIfBehind(ARGV[3])
 local state = redis.call('HMGET', HASH, 'id', 'run', 'synced', head[1] and 'configuration' or 'config', 'claim',
   NEXT_CONFIG, 'witnessed', 'clock')
@@ -441,7 +448,7 @@ if claim ~= state[5] or (ARGV[2] == '1' and not refusal) then redis.call('HSET',
 if not indexState() and id then markIndex(ARGV[1]) end
 local function flag(is) return is and '1' or '' end
 return { run, claim, id or state[1] or '', state[3] or '0', state[4] or '', flag(state[2] == run),
-  flag(#(state[6] or '') > 129), flag(state[1]), session, epoch .. writes, resumedAt, state[7] or '{}',
+  flag(#(state[6] or '') > 129), flag(state[1] or isFormer), session, epoch .. writes, resumedAt, state[7] or '{}',
   string.match(info, 'uptime_in_seconds:(%d+)'), indexState() or '', state[8] or '', refusal or '', microseconds() }
 `;
 
@@ -482,8 +489,16 @@ redis.call('DEL', HASH, INDEX)
 return 'ok'
 `;
 
-/** Converts the hash of version 0.1.0. Without `id` and its claim, every script of that version refuses to write. */
-const UPGRADE = `${PRELUDE}
+/**
+ * Converts the hash of an earlier version, whose scripts then refuse to write. Those of 0.2.0 check the format, and
+ * those of 0.1.0 need `id` or the claim.
+ */
+const UPGRADE = `${IN_ANY_FORMAT}
+if isFormer then
+  allowWhenFull()
+  redis.call('HSET', HASH, ${FORMAT_FIELDS})
+  return 'ok'
+end
 local old = redis.call('HMGET', HASH, 'id', 'config')
 if not old[1] then return false end
 redis.call('HSET', HASH, 'member', old[1], 'configuration', old[2], ${FORMAT_FIELDS})

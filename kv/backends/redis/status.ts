@@ -15,7 +15,7 @@ export interface Status {
   readonly isTrusted: boolean;
   /** Whether the server has accepted a successor of its configuration. */
   readonly hasProposal: boolean;
-  /** Whether the data has the format of version 0.1.0. */
+  /** Whether the data has the format of an earlier version. */
   readonly needsUpgrade: boolean;
   /** Changes when the server restarts, becomes another member or continues from its own files. */
   readonly session: string;

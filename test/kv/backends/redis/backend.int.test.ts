@@ -154,7 +154,7 @@ test('databases of one Redis process never count as several servers', { skip }, 
 test('data of a newer version is refused and left unchanged', { skip }, async (t) => {
   const servers = (await startServers(t)) as Three;
   const admin = await servers[0].connect();
-  await admin.hSet(HASH, 'format', '3');
+  await admin.hSet(HASH, 'format', '4');
   await assert.rejects(
     openInstance(t, urlsOf(servers)),
     errorWith('redis_settings', { condition: 'redis_newer_format' }),
