@@ -27,7 +27,7 @@ export class ShardOwner implements RowStore {
   readonly type: string;
   readonly env: Env;
   readonly registers: Registers;
-  log = FREE;
+  log: number = FREE;
   rows!: OwnedRows;
   /** The map after this owner's latest change of it. */
   map!: ShardMap;

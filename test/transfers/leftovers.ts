@@ -9,7 +9,8 @@ import {
   wakeupKey,
   WAKEUPS,
 } from '../../kv/actors/addresses.ts';
-import type { Address, Serial } from '../../kv/actors/addresses.ts';
+import type { Address } from '../../kv/actors/address.ts';
+import type { Serial } from '../../kv/actors/addresses.ts';
 import { actorIn, actorRange, type StoredActor } from '../../kv/actors/record.ts';
 import { pageIn } from '../../kv/actors/rows/pages.ts';
 import type { Subtree } from '../../kv/actors/rows/tree.ts';

@@ -36,7 +36,7 @@ export class Placement {
   /** Null until the type is in use. A host writes nothing before that, so that an empty store can be restored. */
   engine: Engine | null = null;
   /** When the host last began to wait for the store during its shutdown, or Infinity. */
-  waitsSinceMs = Infinity;
+  waitsSinceMs: number = Infinity;
   readonly #host: PlacedHost;
   /** By shard, what to call when the host has tried to acquire it. */
   #wanted = new Map<number, (() => void)[]>();

@@ -5,7 +5,7 @@ import { Actor, actors, type ActorStub } from '../../../kv/index.ts';
 import { Exit, isDown } from '../../../runtime/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { never, recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, keysUpTo, labels, readRegister, recordRun, runs, simulateActors, TYPE } from './kit.ts';
+import { Counter, keysUpTo, labels, readHeadRow, recordRun, runs, simulateActors, TYPE } from './kit.ts';
 
 test('first calls from all nodes share one activation per type and key', () => {
   class Named extends Counter {
@@ -97,12 +97,12 @@ test('a call that changes nothing writes nothing', () =>
   simulateActors(Counter, {}, async ({ on, byRole }) => {
     const [, other] = await byRole();
     await on(other).add();
-    const before = await readRegister(other);
+    const before = await readHeadRow(other);
     await on(other).read();
     await on(other).add(0);
-    assert.deepEqual(await readRegister(other), before);
+    assert.deepEqual(await readHeadRow(other), before);
     await on(other).add();
-    assert.notEqual((await readRegister(other)).version, before.version);
+    assert.notEqual((await readHeadRow(other)).version, before.version);
   }));
 
 test('a partitioned owner answers no read after another node has taken over', () =>

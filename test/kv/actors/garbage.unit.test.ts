@@ -7,7 +7,7 @@ import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { StoreError, type ParkedMessage } from '../../../kv/index.ts';
 import { never, sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, itemsOf, Journal, keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
+import { countByLetter, itemsOf, Journal, keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
 import { Table } from './table.ts';
 
 /** Longer than an actor takes to come back for its garbage twice. */
@@ -25,10 +25,10 @@ test('messages that were sent, forwarded, delayed, retried and discarded leave n
     await subjects.send('a').mail();
     await subjects.send('a').noteAfterFailures('broken', 2);
     await sleep(500);
-    assert.deepEqual(Object.keys(await countBySpace()), ['$actor', '$wakeup', '$page', '$mail']);
+    assert.deepEqual(Object.keys(await countByLetter()), ['$actor', '$wakeup', '$page', '$mail']);
     await subjects.discard((await subjects.parked())[0] as ParkedMessage);
     await sleep(CHORES_MS);
-    assert.deepEqual([(await itemsOf()).length, await countBySpace()], [601, { $actor: 1 }]);
+    assert.deepEqual([(await itemsOf()).length, await countByLetter()], [601, { $actor: 1 }]);
   });
 });
 
@@ -36,24 +36,24 @@ test('expired idempotency keys and events leave nothing, not even the actor if i
   onOneNode(Table, { idleMs: 500, retentionMs: 5000 }, async (subjects) => {
     await Promise.all(keysUpTo(700).map((idempotencyKey) => subjects.send('a', { idempotencyKey }).publish([1])));
     await sleep(1000);
-    assert.ok(((await countBySpace())['$page'] ?? 0) > 10);
+    assert.ok(((await countByLetter())['$page'] ?? 0) > 10);
     await sleep(CHORES_MS);
-    assert.deepEqual(await countBySpace(), {});
+    assert.deepEqual(await countByLetter(), {});
   }));
 
 test('the pages of overwritten, deleted and destroyed rows are deleted', () =>
   onOneNode(Table, { idleMs: 500 }, async (subjects) => {
     await subjects.get('a').fill(0, 1000);
-    const pages = (await countBySpace())['$page'];
+    const pages = (await countByLetter())['$page'];
     await subjects.get('a').clear(0, 1000);
     await subjects.get('a').fill(0, 1000);
     await sleep(100);
-    assert.equal((await countBySpace())['$page'], pages);
+    assert.equal((await countByLetter())['$page'], pages);
     await subjects.get('a').clear(0, 1000);
     await Promise.all([subjects.send('b').fill(0, 5000), subjects.send('b').get(0)]);
     await subjects.send('b').remove();
     await sleep(CHORES_MS);
-    assert.deepEqual(await countBySpace(), { $actor: 1 });
+    assert.deepEqual(await countByLetter(), { $actor: 1 });
   }));
 
 class Importer extends Table {
@@ -83,7 +83,7 @@ for (const [step, isStuck, rows] of [
           .import()
           .catch(() => undefined);
         await sleep(200);
-        assert.equal((await countBySpace())['$mail'], 1);
+        assert.equal((await countByLetter())['$mail'], 1);
       });
       cluster.crash(n1);
       await cluster.restart(n1);
@@ -93,7 +93,7 @@ for (const [step, isStuck, rows] of [
       assert.equal((await on(n1).keys()).length, rows);
       if (rows > 0) for (const key of 'ab') await on(n1, key).clear(0, rows);
       await cluster.advance(CHORES_MS);
-      assert.deepEqual(await n1.run(countBySpace), rows > 0 ? { $actor: 2 } : {});
+      assert.deepEqual(await n1.run(countByLetter), rows > 0 ? { $actor: 2 } : {});
     }));
 
 test("pages that a failed activation creates after its successor's sweep are deleted", (t) =>
@@ -110,11 +110,11 @@ test("pages that a failed activation creates after its successor's sweep are del
     });
     await subjects.get('a').fill(0, 1000);
     await sleep(1000);
-    const pages = (await countBySpace())['$page'] as number;
+    const pages = (await countByLetter())['$page'] as number;
     await Promise.all(late.map((write) => write()));
-    assert.ok(((await countBySpace())['$page'] as number) > pages);
+    assert.ok(((await countByLetter())['$page'] as number) > pages);
     await sleep(CHORES_MS);
-    assert.deepEqual(await countBySpace(), { $actor: 1, $page: pages });
+    assert.deepEqual(await countByLetter(), { $actor: 1, $page: pages });
   }));
 
 test('the heads of actors that were only read are deleted after their host has crashed', () =>
@@ -126,9 +126,9 @@ test('the heads of actors that were only read are deleted after their host has c
     await cluster.advance(100);
     cluster.crash(n1);
     await cluster.restart(n1);
-    assert.deepEqual(await n1.run(countBySpace), { $actor: 21 });
+    assert.deepEqual(await n1.run(countByLetter), { $actor: 21 });
     await cluster.advance(CHORES_MS);
-    assert.deepEqual(await n1.run(countBySpace), { $actor: 1 });
+    assert.deepEqual(await n1.run(countByLetter), { $actor: 1 });
     const flags = await n1.run(() => registersAt(currentScheduler()).page(rangeIn(HOSTS, TYPE), 10));
     assert.ok(flags.registers.length <= 1, 'only the running host has a flag');
   }));
@@ -145,6 +145,6 @@ test('a call that replaces thousands of pages keeps their list out of the head',
     const { bytes } = await registers.read(actorKey(TYPE, 'a'));
     assert.ok((bytes as string).length < 25_000, `the head has ${bytes?.length} bytes`);
     await sleep(CHORES_MS);
-    assert.deepEqual(await countBySpace(), { $actor: 1 });
+    assert.deepEqual(await countByLetter(), { $actor: 1 });
   });
 });

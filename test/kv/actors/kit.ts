@@ -1,12 +1,10 @@
 /** Fixtures and helpers for the tests of durable actors. */
-import {
-  listRegisters,
-  rangeOf,
-  selectorOf,
-  type Registers,
-  type RegisterState,
-} from '../../../kv/backends/registers.ts';
-import { actorKey } from '../../../kv/actors/record.ts';
+import type { Registers } from '../../../kv/backends/registers.ts';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { headKey, SHARDS } from '../../../kv/actors/storage/row-keys.ts';
+import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
+import { ALL_KEYS } from '../../../kv/order.ts';
+import { scanRows } from '../../../kv/shards/pages.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors } from '../../../kv/index.ts';
@@ -152,21 +150,22 @@ function stubOn<Stub extends object>(node: TestNode, stub: Stub): Stub {
   return Object.fromEntries(bound) as Stub;
 }
 
-export function readRegister(node: TestNode, key = 'a'): Promise<RegisterState> {
-  return node.run((self) => registersAt(innerOf(self).scheduler).read(actorKey(TYPE, key)));
+/** The committed head of an actor, as it is stored. */
+export function readHeadRow(node: TestNode, key = 'a'): Promise<string | null> {
+  return node.run((self) => channelAt(innerOf(self).scheduler, TYPE).committed.get(shardOfActor(key), headKey(key)));
 }
 
-/** Counts the registers of actors by their space, and leaves out the empty spaces. It must be called on a node. */
-export async function countBySpace(): Promise<Record<string, number>> {
+/** Counts the committed rows of actors by the first letter of their keys (row-keys.ts). It must be called on a node. */
+export async function countByLetter(): Promise<Record<string, number>> {
+  const { committed } = channelAt(currentScheduler(), TYPE);
   const counts: Record<string, number> = {};
-  for (const space of ['$actor', '$wakeup', '$page', '$mail'])
-    for await (const _ of listRegisters(registersAt(currentScheduler()), rangeOf(selectorOf(space))))
-      counts[space] = (counts[space] ?? 0) + 1;
+  for await (const [[letter = '']] of scanRows((query) => committed.page(null, query), ALL_KEYS))
+    if (letter !== SHARDS) counts[letter] = (counts[letter] ?? 0) + 1;
   return counts;
 }
 
-export async function countRegisters(node: TestNode): Promise<number> {
-  return Object.values(await node.run(countBySpace)).reduce((sum, count) => sum + count, 0);
+export async function countRows(node: TestNode): Promise<number> {
+  return Object.values(await node.run(countByLetter)).reduce((sum, count) => sum + count, 0);
 }
 
 export function keysUpTo(count: number): string[] {

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { entryKey } from '../../../kv/actors/addresses.ts';
 import { encodeEntry, Positions, type Preparer } from '../../../kv/actors/entry.ts';
-import { Mailbox, type Receiver } from '../../../kv/actors/mail/mailbox.ts';
+import { Mailbox } from '../../../kv/actors/mail/mailbox.ts';
+import { type Receiver } from '../../../kv/actors/messages/deliverer.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { startQuorate } from '../../../kv/index.ts';
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { actorKey } from '../../../kv/actors/record.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, Counter, labels, onOneNode, recordRun, simulateActors, TYPE } from './kit.ts';
+import { countByLetter, Counter, labels, onOneNode, recordRun, simulateActors, TYPE } from './kit.ts';
 import { Table } from './table.ts';
 
 class Stock extends Table {
@@ -78,7 +78,7 @@ test('a slow read-only method keeps its snapshot while calls replace and destroy
     await stub.remove();
     assert.deepEqual([await stub.inspect(), await slow], [[0], [1]]);
     await sleep(100);
-    assert.equal((await countBySpace())['$page'], undefined);
+    assert.equal((await countByLetter())['$page'], undefined);
   }));
 
 test('a read-only method that changes something fails, and changes nothing', () =>

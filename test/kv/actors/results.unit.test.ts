@@ -1,8 +1,8 @@
 /** The bounds of the stored results of an actor. Whatever they evict, no call runs twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ActorCall } from '../../../kv/actors/messages.ts';
-import { ResultLog } from '../../../kv/actors/results.ts';
+import type { ActorCall } from '../../../kv/actors/calls/call.ts';
+import { ResultLog } from '../../../kv/actors/calls/results.ts';
 import { encodeValue } from '../../../kv/key.ts';
 import { termToText } from '../../../runtime/internal.ts';
 import { streamOf } from '../../../kv/tools/testing/random.ts';

@@ -5,7 +5,8 @@ import type { Serial } from '../../../kv/actors/addresses.ts';
 import { actorError } from '../../../kv/actors/error-messages.ts';
 import type { Pages } from '../../../kv/actors/rows/pages.ts';
 import { Rows, type Spill } from '../../../kv/actors/rows/rows.ts';
-import type { ReadPage, Subtree, TreePage } from '../../../kv/actors/rows/tree.ts';
+import type { ReadPage } from '../../../kv/shards/pages.ts';
+import type { Subtree, TreePage } from '../../../kv/actors/rows/tree.ts';
 import { streamOf } from '../../../kv/tools/testing/random.ts';
 
 const ALL = { from: '', to: '~' };

@@ -4,7 +4,7 @@ import { randomInt, randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { Actor, actors } from '../../../kv/index.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, countRegisters, simulateActors } from './kit.ts';
+import { Counter, countRows, simulateActors } from './kit.ts';
 
 const SLEEPY = { nodes: 1, actors: { idleMs: 500 } };
 
@@ -91,7 +91,7 @@ test('reading an actor whose initial state depends only on its key leaves nothin
       for (const key of ['a', 'b'])
         assert.deepEqual(await on(cluster.nodes[0], key).show(), [key, new Date(0), 3000, 86_400_000]);
       await cluster.advance(2000);
-      assert.equal(await countRegisters(cluster.nodes[0]), 0);
+      assert.equal(await countRows(cluster.nodes[0]), 0);
     },
   ));
 

@@ -6,7 +6,7 @@ import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, type Collection, type RowKey, type RowListOptions } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, onOneNode, simulateActors } from './kit.ts';
+import { countByLetter, onOneNode, simulateActors } from './kit.ts';
 import { Table } from './table.ts';
 
 test('rows are listed in the order of their keys, by bounds and in both directions', () =>
@@ -104,7 +104,7 @@ test('after a crash, an activation reads no page, and a row costs one page per l
       assert.equal(countReads(), 0);
       assert.equal(await stub.get(1234), Table.rowOf(1234));
       assert.ok(countReads() >= 2 && countReads() <= 3);
-      assert.ok(((await countBySpace())['$page'] ?? 0) > 80);
+      assert.ok(((await countByLetter())['$page'] ?? 0) > 80);
       const paged: RowKey[] = [];
       for (let page; (page = await stub.keys({ before: paged.at(-1) ?? 'new', reverse: true, limit: 700 })).length > 0;)
         paged.push(...page);
@@ -127,7 +127,7 @@ test('destroy hides all rows at once, without waiting for their pages to be dele
     assert.deepEqual(await stub.list(), [{ key: 7, value: 'new' }]);
     assert.ok(Date.now() - startMs < 1000);
     await sleep(10_000);
-    assert.equal((await countBySpace())['$page'], undefined);
+    assert.equal((await countByLetter())['$page'], undefined);
   }));
 
 test('an invalid key, value or option is refused, and so is a listing that would be cut silently', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TestCluster } from '../../../kv/tools/testing/index.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, countRegisters, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
+import { Counter, countRows, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
 
 class Alarm extends Counter {
   set(name: string, delayMs: number, label = name): void {
@@ -186,6 +186,6 @@ test('destroy drops the timers, and no register is left of a destroyed or unchan
     await restartAll(cluster, 610_000);
     await cluster.advance(10_000);
     assert.deepEqual(labels(), ['add']);
-    assert.equal(await countRegisters(n1), 1);
+    assert.equal(await countRows(n1), 1);
     assert.equal(await on(n1, 'revived').read(), 3);
   }));

@@ -6,7 +6,7 @@ import { PostgresServer, skipWithoutPostgres, urlAt } from '../../kit/postgres.t
 import { WHOLE_FILE } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { startInstances, type Instance } from '../node/instances/store.ts';
-import { countBySpace, Journal, keysUpTo, TYPE } from './kit.ts';
+import { countByLetter, Journal, keysUpTo, TYPE } from './kit.ts';
 import pg from 'pg';
 
 const skip = skipWithoutPostgres();
@@ -53,7 +53,7 @@ for (const form of ['a pg client', 'a function'])
       }
       await assertNoted(journals, items);
       assert.deepEqual((await client.query('SELECT array_agg(item) AS items FROM orders')).rows, [{ items }]);
-      await until(async () => (await countBySpace())['$mail'] === undefined, 'the entries to be deleted');
+      await until(async () => (await countByLetter())['$mail'] === undefined, 'the entries to be deleted');
     }),
   );
 

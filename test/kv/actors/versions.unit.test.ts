@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
-import { OpenedState } from '../../../kv/actors/opened-state.ts';
+import { OpenedState } from '../../../kv/actors/state/opened-state.ts';
 import { define } from '../../../kv/actors/options.ts';
-import { ClassProfile } from '../../../kv/actors/profile.ts';
+import { ClassProfile } from '../../../kv/actors/state/profile.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { termToText } from '../../../runtime/internal.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actors, type ParkedMessage } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, itemsOf, Journal, onOneNode, simulateActors, TYPE } from './kit.ts';
+import { countByLetter, itemsOf, Journal, onOneNode, simulateActors, TYPE } from './kit.ts';
 
 const KEYED = { idempotencyKey: 'webhook' };
 
@@ -58,6 +58,6 @@ test('a message for a method that is never deployed is reported as blocking, and
     assert.equal(await n1.run(() => subjects.discard(parked)), true);
     await cluster.advance(20_000);
     assert.deepEqual([await n1.run(() => itemsOf()), await blocked()], [['later'], [0]]);
-    assert.equal((await n1.run(countBySpace))['$mail'], undefined);
+    assert.equal((await n1.run(countByLetter))['$mail'], undefined);
   });
 });

@@ -9,7 +9,7 @@ import { ACTOR_SHARDS, shardOfActor } from '../../../kv/coordination/placement/c
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Wakeups } from '../../../kv/actors/wakeups.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { countBySpace, Counter, keysUpTo, onOneNode, simulateActors, TYPE } from './kit.ts';
+import { countByLetter, Counter, keysUpTo, onOneNode, simulateActors, TYPE } from './kit.ts';
 
 /** Searches the wake-ups once, as the host of the even shards. Resolves to the keys that it has woken and read. */
 async function search(t: TestContext, type: string): Promise<{ woken: string[]; read: string[] }> {
@@ -56,8 +56,8 @@ test('the timers of format 1 run on time, and their wake-ups are replaced', () =
     await cluster.restart(n1);
     await n1.run(async () => {
       await sleep(dueMs - 500 - Date.now());
-      assert.deepEqual([await subjects.peek('a'), await countBySpace()], [{ count: 0 }, { $actor: 1, $wakeup: 1 }]);
+      assert.deepEqual([await subjects.peek('a'), await countByLetter()], [{ count: 0 }, { $actor: 1, $wakeup: 1 }]);
       await sleep(2000);
-      assert.deepEqual([await subjects.peek('a'), await countBySpace()], [{ count: 5 }, { $actor: 1 }]);
+      assert.deepEqual([await subjects.peek('a'), await countByLetter()], [{ count: 5 }, { $actor: 1 }]);
     });
   }));

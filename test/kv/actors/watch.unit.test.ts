@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actors } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { Counter, countRegisters, simulateActors, TYPE } from './kit.ts';
+import { Counter, countRows, simulateActors, TYPE } from './kit.ts';
 
 test('a watch yields each committed state on another node, across a failover and destroy', () =>
   simulateActors(Counter, {}, async ({ cluster, subjects, on, byRole }) => {
@@ -29,7 +29,7 @@ test('a watch activates nothing, gives each watcher a copy, and skips to the lat
   simulateActors(Counter, { nodes: 1 }, async ({ cluster, subjects }) => {
     const [n1] = cluster.nodes;
     assert.deepEqual((await n1.run(() => subjects.watch('unused').next())).value, { count: 0 });
-    assert.equal(await countRegisters(n1), 0);
+    assert.equal(await countRows(n1), 0);
     await n1.run(async () => {
       const slow = subjects.watch('a');
       await slow.next();
