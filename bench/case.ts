@@ -33,6 +33,9 @@ export interface Variant {
   run(size: Size): Promise<Samples>;
 }
 
+/** The bound that a ratio should keep. The label describes the ratio in the table of targets. */
+export type Target = { readonly label: string } & ({ readonly atLeast: number } | { readonly atMost: number });
+
 /** A figure of one variant, divided by the same figure of another variant. */
 export interface Ratio {
   readonly figure: string;
@@ -40,6 +43,7 @@ export interface Ratio {
   readonly to: string;
   /** The name of the figure in `to`, if it differs. */
   readonly toFigure?: string;
+  readonly target?: Target;
 }
 
 export interface BenchCase {

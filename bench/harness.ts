@@ -33,6 +33,8 @@ export interface RunOptions {
   readonly smoke: boolean;
   /** Multiplies the durations and sizes of the workloads. */
   readonly scale: number;
+  /** Further arguments for Node.js in the OS process of each variant, which its instances inherit. */
+  readonly nodeArgs: readonly string[];
   /** Called before each run of a variant. */
   onProgress(benchCase: BenchCase, variant: Variant, pass: number, passes: number): void;
 }
@@ -94,12 +96,13 @@ export function evaluateRatio(ratio: Ratio, samples: ReadonlyMap<string, readonl
   return values.length === 0 ? null : { ...ratio, ...summarize(values) };
 }
 
-function runInChild(benchCase: BenchCase, variantName: string, { smoke, scale }: RunOptions): Promise<ChildReport> {
+function runInChild(benchCase: BenchCase, variantName: string, options: RunOptions): Promise<ChildReport> {
+  const { smoke, scale, nodeArgs } = options;
   const { name, timeoutMs = VARIANT_TIMEOUT_MS } = benchCase;
   return new Promise((resolve) => {
     const args = [name, variantName, smoke ? 'smoke' : 'real', String(scale)];
     const child = fork(fileURLToPath(new URL('./child.js', import.meta.url)), args, {
-      execArgv: ['--expose-gc'],
+      execArgv: ['--expose-gc', ...nodeArgs],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       serialization: 'advanced',
     });

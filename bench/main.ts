@@ -9,16 +9,18 @@ import type { BenchCase } from './case.ts';
 import { benchCases } from './cases/index.ts';
 import { compareReports, formatComparison, readReport } from './compare.ts';
 import { runCase, type CaseResult } from './harness.ts';
-import { describeUsage, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
+import { setBaseline } from './load/baseline.ts';
+import { describeUsage, filterVariants, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
 import { formatReport, isDisturbed, type Report } from './report.ts';
 import { renderResults, saveResults } from './results/files.ts';
 import { matrixCase } from './results/matrix.ts';
 import { rowCases } from './results/rows.ts';
 import { formatSummary, selectHeadlines } from './summary.ts';
+import { formatTargets, targetCases } from './targets.ts';
 
 const caseNames = benchCases.map(({ name }) => name);
 
-async function measure(chosen: readonly BenchCase[], smoke: boolean, scale = 1): Promise<Report> {
+async function measure(chosen: readonly BenchCase[], { smoke, scale, nodeArgs }: BenchOptions): Promise<Report> {
   const startedAt = performance.now();
   const loadBefore = loadavg()[0] as number;
   const cpus = availableParallelism();
@@ -30,6 +32,7 @@ async function measure(chosen: readonly BenchCase[], smoke: boolean, scale = 1):
     const result = await runCase(benchCase, {
       smoke,
       scale,
+      nodeArgs,
       onProgress: ({ name }, variant, pass, passes) => {
         const elapsed = ((performance.now() - startedAt) / 1000).toFixed(0).padStart(3);
         const position = `[${index + 1}/${chosen.length}]`;
@@ -44,10 +47,11 @@ async function measure(chosen: readonly BenchCase[], smoke: boolean, scale = 1):
 
 async function main(args: readonly string[]): Promise<number> {
   const options = parseOptions(args, caseNames);
+  if (options.baseline !== null) setBaseline(options.baseline);
   if (options.help) process.stdout.write(describeUsage(caseNames));
   else if (options.list) process.stdout.write(`${caseNames.join('\n')}\n`);
   else if (options.render) await renderResults();
-  else if (options.ours) process.stdout.write(JSON.stringify(await measure(rowCases(true), options.smoke)));
+  else if (options.ours) process.stdout.write(JSON.stringify(await measure(rowCases(true), options)));
   else return options.results ? runResults(options) : run(options);
   return 0;
 }
@@ -55,25 +59,27 @@ async function main(args: readonly string[]): Promise<number> {
 async function run(options: BenchOptions): Promise<number> {
   const { compare } = options;
   const before = compare === null ? null : readReport(readFileSync(compare, 'utf8'), compare);
-  const chosen = options.summary ? selectHeadlines() : benchCases.filter(({ name }) => isChosen(name, options.names));
-  const { passes, smoke, scale } = options;
-  const report = await measure(passes === null ? chosen : chosen.map((one) => ({ ...one, passes })), smoke, scale);
+  const named = options.summary ? selectHeadlines() : benchCases.filter(({ name }) => isChosen(name, options.names));
+  const chosen = filterVariants(named, options.only);
+  const { passes } = options;
+  const report = await measure(passes === null ? chosen : chosen.map((one) => ({ ...one, passes })), options);
   const changes = before === null ? null : compareReports(before, report);
   if (options.json)
     process.stdout.write(`${JSON.stringify(changes === null ? report : { ...report, changes }, null, 2)}\n`);
   else {
-    process.stdout.write(options.summary ? formatSummary(report) : formatReport(report));
+    process.stdout.write(options.summary ? formatSummary(report) : formatReport(report) + formatTargets(report));
     if (changes !== null) process.stdout.write(`\n${formatComparison(changes)}`);
   }
   return hasFailed(report) ? 1 : 0;
 }
 
-async function runResults({ smoke, beside }: BenchOptions): Promise<number> {
-  const cases = [...rowCases(), matrixCase()];
+async function runResults(options: BenchOptions): Promise<number> {
+  const { smoke, beside } = options;
+  const cases = [...rowCases(), matrixCase(), ...targetCases()];
   const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
   if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
-  const report = await measure(cases, smoke);
-  process.stdout.write(formatReport(report));
+  const report = await measure(cases, options);
+  process.stdout.write(formatReport(report) + formatTargets(report));
   if (hasFailed(report)) return 1;
   process.stdout.write(
     `Wrote ${await saveResults(report, beside === null ? undefined : measureWith(beside, smoke))}\n`,

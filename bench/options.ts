@@ -1,12 +1,24 @@
 /** Parses the command line. The parser and the usage text share one table of options. */
 import { parseArgs } from 'node:util';
+import type { BenchCase } from './case.ts';
 
 const OPTIONS = {
-  all: { type: 'boolean', about: 'run every case (about an hour)' },
-  results: { type: 'boolean', about: 'run the comparison with other systems (about 12 minutes), then --render' },
+  all: { type: 'boolean', about: 'run every case (about 90 minutes)' },
+  results: {
+    type: 'boolean',
+    about: 'run the comparisons and the cases with targets (about 40 minutes), then --render',
+  },
   beside: { type: 'string', value: 'NODE', about: 'with --results, also measure quorate with this Node.js executable' },
   ours: { type: 'boolean', about: "print only quorate's part of --results, as JSON" },
   render: { type: 'boolean', about: 'write RESULTS.md, its chart and the table in the README from results.json' },
+  baseline: { type: 'string', value: 'DIR', about: 'also measure the actors of the release that is installed there' },
+  only: { type: 'string', value: 'REGEXP', about: 'run only the variants whose names match, ignoring case' },
+  'node-arg': {
+    type: 'string',
+    multiple: true,
+    value: 'ARG',
+    about: 'pass an argument to Node.js in the measured OS processes, as in --node-arg=--cpu-prof',
+  },
   passes: { type: 'string', value: 'N', about: 'run each variant N times' },
   scale: { type: 'string', value: 'FACTOR', about: 'multiply durations and sizes, such as by 0.3 for a quick look' },
   json: { type: 'boolean', about: 'print one JSON document instead of a table' },
@@ -28,6 +40,9 @@ export interface BenchOptions {
   readonly beside: string | null;
   readonly ours: boolean;
   readonly render: boolean;
+  readonly baseline: string | null;
+  readonly only: RegExp | null;
+  readonly nodeArgs: readonly string[];
   readonly passes: number | null;
   readonly scale: number;
   readonly json: boolean;
@@ -57,8 +72,8 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
   if (!summary && (values.results === true || values.render === true)) {
     throw new UsageError('--results and --render cover a fixed set of cases, so omit the case names and --all');
   }
-  if (values.results === true && (values.passes ?? values.scale) !== undefined) {
-    throw new UsageError('--results publishes its figures, so omit --passes and --scale');
+  if (values.results === true && (values.passes ?? values.scale ?? values.only ?? values['node-arg']) !== undefined) {
+    throw new UsageError('--results publishes its figures, so omit --passes, --scale, --only and --node-arg');
   }
   return {
     names,
@@ -67,6 +82,9 @@ export function parseOptions(args: readonly string[], caseNames: readonly string
     beside: values.beside ?? null,
     ours: values.ours ?? false,
     render: values.render ?? false,
+    baseline: values.baseline ?? null,
+    only: values.only === undefined ? null : pattern(values.only),
+    nodeArgs: values['node-arg'] ?? [],
     passes: values.passes === undefined ? null : Math.ceil(positiveNumber('passes', values.passes)),
     scale: positiveNumber('scale', values.scale ?? '1'),
     json: values.json ?? false,
@@ -81,6 +99,14 @@ function positiveNumber(name: string, text: string): number {
   const value = Number(text);
   if (value > 0 && Number.isFinite(value)) return value;
   throw new UsageError(`--${name} must be a positive number, but it is ${text}`);
+}
+
+function pattern(text: string): RegExp {
+  try {
+    return new RegExp(text, 'i');
+  } catch {
+    throw new UsageError(`--only must be a regular expression, but it is ${text}`);
+  }
 }
 
 function parse(args: readonly string[]): ReturnType<typeof parseTable> {
@@ -101,6 +127,9 @@ function parseTable(args: readonly string[]): {
     beside?: string;
     ours?: boolean;
     render?: boolean;
+    baseline?: string;
+    only?: string;
+    'node-arg'?: string[];
     passes?: string;
     scale?: string;
     json?: boolean;
@@ -119,6 +148,19 @@ export function isChosen(caseName: string, names: readonly string[]): boolean {
   return names.some((name) => caseName === name || caseName.startsWith(`${name}/`));
 }
 
+/**
+ * Keeps the variants that match, and the cases that have such a variant.
+ * @throws UsageError if no variant matches
+ */
+export function filterVariants(cases: readonly BenchCase[], only: RegExp | null): BenchCase[] {
+  const kept = cases
+    .map((one) => ({ ...one, variants: one.variants.filter(({ name }) => only?.test(name) ?? true) }))
+    .filter(({ variants }) => variants.length > 0);
+  if (kept.length > 0) return kept;
+  const names = new Set(cases.flatMap(({ variants }) => variants.map(({ name }) => name)));
+  throw new UsageError(`--only matches no variant; the variants are ${[...names].join('; ')}`);
+}
+
 export function describeUsage(caseNames: readonly string[]): string {
   const options = Object.entries(OPTIONS).map(([name, option]) => {
     const flag = 'value' in option ? `--${name} ${option.value}` : `--${name}`;
@@ -135,6 +177,9 @@ export function describeUsage(caseNames: readonly string[]): string {
     '',
     'The comparisons with job queues need Node.js 24 and three packages that npm ci does not install:',
     '  npm install --no-save pg-boss@12 graphile-worker@0.18 bullmq@6',
+    '',
+    'The directory of --baseline needs a release and its drivers:',
+    '  npm install --prefix DIR quorate@VERSION pg ioredis',
     '',
     ...options,
     '',

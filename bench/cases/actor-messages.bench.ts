@@ -1,7 +1,7 @@
 /** Durable messages of actors, and job queues. Each job is enqueued by its own call, in the process of the worker. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Actor, actors } from '../../kv/index.ts';
-import type { BenchCase, Samples, Size, Variant } from '../case.ts';
+import type { BenchCase, Ratio, Samples, Size, Variant } from '../case.ts';
 import { driveFor, WARMUP_MS } from '../load/drive.ts';
 import { BULLMQ, GRAPHILE, PG_BOSS, PG_BOSS_NOTIFY } from '../load/job-queues.ts';
 import type { Enqueue, Job, JobQueue } from '../load/job-queues.ts';
@@ -86,6 +86,10 @@ function variantsOf(measure: Measure, queues: readonly JobQueue[]): Variant[] {
   ];
 }
 
+function toQueue(of: string, { name }: JobQueue, label: string, atLeast: number): Ratio {
+  return { figure: 'rate', of, to: name, target: { label: `Ordered messages, ${label}`, atLeast } };
+}
+
 export const actorMessageCases: readonly BenchCase[] = [
   {
     name: 'actors/messages',
@@ -93,9 +97,9 @@ export const actorMessageCases: readonly BenchCase[] = [
     figures: { rate: 'per_s', enqueued: 'per_s' },
     variants: variantsOf(measureThroughput, [PG_BOSS, GRAPHILE, BULLMQ]),
     ratios: [
-      { figure: 'rate', of: ON_POSTGRES, to: PG_BOSS.name },
-      { figure: 'rate', of: ON_POSTGRES, to: GRAPHILE.name },
-      { figure: 'rate', of: LOCAL, to: BULLMQ.name },
+      toQueue(ON_POSTGRES, PG_BOSS, 'on Postgres, to pg-boss', 8),
+      toQueue(ON_POSTGRES, GRAPHILE, 'on Postgres, to graphile-worker', 8),
+      toQueue(LOCAL, BULLMQ, 'local, to BullMQ that syncs', 2),
     ],
   },
   {

@@ -1,8 +1,7 @@
-/** What a call to one actor costs when the actor has many rows, or keeps an idempotency key for every call. */
+/** What a call to one actor costs when the actor has many rows. */
 import { randomUUID } from 'node:crypto';
 import { Actor, actors } from '../../kv/index.ts';
-import type { BenchCase, Ratio, Samples, Size } from '../case.ts';
-import { driveCounter, registerCounters } from '../load/counters.ts';
+import type { BenchCase, Samples, Size } from '../case.ts';
 import { driveWarm } from '../load/drive.ts';
 import { CALLERS } from '../load/levels.ts';
 import { LOCAL, ON_POSTGRES, onOneInstance } from '../load/single-instance.ts';
@@ -42,36 +41,11 @@ async function measureRows(size: Size): Promise<Samples> {
   return { thousand: await rateWith(FEW_ROWS), million: await rateWith(size.of(MANY_ROWS, 2 * FEW_ROWS)) };
 }
 
-async function measureKeys(size: Size): Promise<Samples> {
-  const counters = registerCounters(true);
-  const plain = await driveCounter(size, CALLERS, () => counters.get('plain').increment());
-  const incrementOnce = (idempotencyKey: string): Promise<number> =>
-    counters.get('keyed', { idempotencyKey }).increment();
-  const firstKey = randomUUID();
-  let calls = 0;
-  const keyed = await driveCounter(size, CALLERS, () => incrementOnce(calls++ === 0 ? firstKey : randomUUID()));
-  if ((await incrementOnce(firstKey)) !== 1) throw new Error('the actor has forgotten its first idempotency key');
-  return { keyed: keyed.rate, plain: plain.rate };
-}
-
-function inEachMode(figure: string, toFigure: string): Ratio[] {
-  return [LOCAL, ON_POSTGRES].map((of) => ({ figure, of, to: of, toFigure }));
-}
-
-export const actorStorageCases: readonly BenchCase[] = [
-  {
-    name: 'actors/rows',
-    about: 'calls that read and write one random row of an actor, 64 at a time, with a million rows and a thousand',
-    figures: { million: 'per_s', thousand: 'per_s' },
-    variants: onOneInstance(measureRows),
-    ratios: inEachMode('million', 'thousand'),
-    passes: 1,
-  },
-  {
-    name: 'actors/idempotency',
-    about: 'writes to one actor by 64 callers, each call with a new idempotency key, and without keys',
-    figures: { keyed: 'per_s', plain: 'per_s' },
-    variants: onOneInstance(measureKeys),
-    ratios: inEachMode('keyed', 'plain'),
-  },
-];
+export const actorRowsCase: BenchCase = {
+  name: 'actors/rows',
+  about: 'calls that read and write one random row of an actor, 64 at a time, with a million rows and a thousand',
+  figures: { million: 'per_s', thousand: 'per_s' },
+  variants: onOneInstance(measureRows),
+  ratios: [LOCAL, ON_POSTGRES].map((of) => ({ figure: 'million', of, to: of, toFigure: 'thousand' })),
+  passes: 1,
+};

@@ -1,11 +1,9 @@
 /** Durable actors on three nodes with default options, in Paxos mode and in Postgres mode. */
-import { kv, type Actors } from '../../kv/index.ts';
-import { atom, tuple } from '../../runtime/index.ts';
-import { GenServer } from '../../supervisors/index.ts';
-import type { BenchCase, Ratio, Samples, Size, Variant } from '../case.ts';
+import type { Actors } from '../../kv/index.ts';
+import type { BenchCase, Samples, Size, Variant } from '../case.ts';
 import { DEFAULTS, memberName, startCluster, type Cluster } from '../load/cluster.ts';
 import { driveCounter, registerCounters, type Counter } from '../load/counters.ts';
-import { driveCount, driveWarm, type Load } from '../load/drive.ts';
+import { driveCount, type Load } from '../load/drive.ts';
 import { CALLERS } from '../load/levels.ts';
 import { missingPostgres, startPool, startPostgres } from '../load/postgres.ts';
 import { usedBytes } from '../measure.ts';
@@ -51,41 +49,29 @@ async function findKeys(counters: Actors<Counter>, hosts: number): Promise<Map<s
   return find();
 }
 
+const hotFigures = ({ rate, p50, p99 }: Load): Samples => ({ rate, p50: [p50], p99: [p99] });
+
 /** The actor is on another node than its callers, as a database would be. */
-function driveActor({ size, counters, keys }: Setup, callers: number): Promise<Load> {
-  return driveCounter(size, callers, () => counters.get(keys.get(memberName(2)) as string).increment());
+async function measureHot({ size, counters, keys }: Setup): Promise<Samples> {
+  const key = keys.get(memberName(2)) as string;
+  return hotFigures(await driveCounter(size, CALLERS, () => counters.get(key).increment()));
 }
 
 /** The baseline: increments one Postgres row. Each caller has its own connection and uses a prepared statement. */
-function postgresRow(callers: number, toSamples: (load: Load) => Samples): Variant {
+function postgresRow(): Variant {
   const update = { name: 'increment', text: 'UPDATE counters SET count = count + 1 WHERE id = 1 RETURNING count' };
   const run = async (size: Size): Promise<Samples> => {
     const pool = await startPool('counters (id int PRIMARY KEY, count int)');
     await pool.query('INSERT INTO counters VALUES (1, 0)');
     const load = await driveCounter(
       size,
-      callers,
+      CALLERS,
       async () => (await pool.query<Counter['state']>(update)).rows[0]?.count,
     );
     await pool.end();
-    return toSamples(load);
+    return hotFigures(load);
   };
   return { name: ROW, missing: missingPostgres, run };
-}
-
-async function measureWrite(setup: Setup): Promise<Samples> {
-  const { size } = setup;
-  const server = tuple(atom('counter'), atom(memberName(2)));
-  const { p50: write } = await driveActor(setup, 1);
-  const { p50: update } = await driveCounter(size, 1, () => kv.update<number>('count', (count) => (count ?? 0) + 1));
-  const { p50: call } = await driveCounter(size, 1, () => GenServer.call(server, 1) as Promise<number>);
-  return { write: [write], 'kv.update': [update], 'GenServer.call': [call], ratio: [write / (update + call)] };
-}
-
-async function measureActivation({ size, counters }: Setup): Promise<Samples> {
-  const sets = await driveWarm(size, CALLERS, (i) => kv.set(`key ${i}`, i));
-  const activations = await driveWarm(size, CALLERS, (i) => counters.get(`new ${i}`).increment());
-  return { rate: activations.rate, 'kv.set': sets.rate };
 }
 
 /** Resolves to the keys. */
@@ -127,36 +113,13 @@ async function measureFailover({ size, cluster, counters }: Setup): Promise<Samp
   return { recovery: [recoveryMs * 1000], failed: [keys.length - counts.length] };
 }
 
-function toRow(figure: string): Ratio[] {
-  return [PAXOS, POSTGRES].map((of) => ({ figure, of, to: ROW }));
-}
-
-const hotFigures = ({ rate, p50, p99 }: Load): Samples => ({ rate, p50: [p50], p99: [p99] });
-
 export const actorCases: readonly BenchCase[] = [
   {
     name: 'actors/hot',
     about: 'one actor on another node, 64 callers, every call a write; and the same as UPDATE ... RETURNING of one row',
     figures: { rate: 'per_s', p50: 'us', p99: 'us' },
-    variants: [
-      ...inBothModes(async (setup) => hotFigures(await driveActor(setup, CALLERS))),
-      postgresRow(CALLERS, hotFigures),
-    ],
-    ratios: toRow('rate'),
-  },
-  {
-    name: 'actors/write',
-    about: 'median latency of a write with one caller, and its ratio to a kv.update plus a GenServer.call to that node',
-    figures: { write: 'us', 'kv.update': 'us', 'GenServer.call': 'us', ratio: 'times' },
-    variants: [...inBothModes(measureWrite), postgresRow(1, ({ p50 }) => ({ write: [p50] }))],
-    ratios: toRow('write'),
-  },
-  {
-    name: 'actors/activation',
-    about: 'first calls to new actors, each a write, 64 at a time; and kv.set of new keys',
-    figures: { rate: 'per_s', 'kv.set': 'per_s' },
-    variants: inBothModes(measureActivation),
-    ratios: [PAXOS, POSTGRES].map((of) => ({ figure: 'rate', of, to: of, toFigure: 'kv.set' })),
+    variants: [...inBothModes(measureHot), postgresRow()],
+    ratios: [PAXOS, POSTGRES].map((of) => ({ figure: 'rate', of, to: ROW })),
   },
   {
     name: 'actors/memory',

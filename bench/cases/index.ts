@@ -2,7 +2,8 @@
 import type { BenchCase } from '../case.ts';
 import { actorMessageCases } from './actor-messages.bench.ts';
 import { actorRestartCase } from './actor-restart.bench.ts';
-import { actorStorageCases } from './actor-storage.bench.ts';
+import { actorSpeedCases } from './actor-speed.bench.ts';
+import { actorRowsCase } from './actor-storage.bench.ts';
 import { actorCases } from './actors.bench.ts';
 import { backupCase } from './backup.bench.ts';
 import { callCases } from './call.bench.ts';
@@ -45,9 +46,10 @@ export const benchCases: readonly BenchCase[] = [
   killedCase,
   ...largeStoreCases,
   ...lockCases,
-  ...actorCases,
+  ...actorSpeedCases,
   ...actorMessageCases,
-  ...actorStorageCases,
+  ...actorCases,
+  actorRowsCase,
   actorRestartCase,
   ...postgresCases,
   relayCase,

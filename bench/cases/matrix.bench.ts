@@ -1,12 +1,10 @@
 /** Every everyday call in every mode, on three instances with default options. */
-import { join } from 'node:path';
 import type { QuorateOptions } from '../../kv/index.ts';
 import type { BenchCase, Ratio, Samples, Size, Unit, Variant } from '../case.ts';
-import { createDirectory } from '../load/directory.ts';
 import { forkEmpty, type Instance } from '../load/instances.ts';
 import { CALLERS } from '../load/levels.ts';
-import { missingPostgres, startPool, startPostgres } from '../load/postgres.ts';
-import { DURABLE, freePort, missingRedis, startRedis } from '../load/redis.ts';
+import { MISSING, MODES, optionsOf, type Mode } from '../load/modes.ts';
+import { missingPostgres, startPool } from '../load/postgres.ts';
 import { PLAIN_COUNTS, WORKLOAD_NAMES, type WorkloadName } from '../load/workloads.ts';
 
 const INSTANCES = 3;
@@ -14,24 +12,7 @@ const WARMUP_MS = 2000;
 const MEASURE_MS = 1000;
 const ALONE_MS = 300;
 
-export const MODES = ['local', 'peers', 'Postgres', 'Redis'] as const;
 export const PLAIN = 'plain Postgres';
-
-type Mode = (typeof MODES)[number];
-
-async function optionsOf(mode: Mode, count: number): Promise<QuorateOptions[]> {
-  const [directory, each] = [createDirectory(), Array.from({ length: count })];
-  if (mode === 'peers') {
-    const peers = await Promise.all(each.map(async () => `127.0.0.1:${await freePort()}`));
-    return peers.map((_, i) => ({ peers, cookie: 'bench', dataDir: join(directory, `${i}`) }));
-  }
-  if (mode === 'local') return each.map(() => ({ local: true, dataDir: directory }));
-  const servers = mode === 'Redis' ? await Promise.all([1, 2, 3].map(() => startRedis(DURABLE))) : [];
-  for (const { client } of servers) client.disconnect();
-  const redis = servers.map(({ port }) => `redis://127.0.0.1:${port}`);
-  const options = mode === 'Redis' ? { redis } : { postgres: await startPostgres() };
-  return each.map(() => options);
-}
 
 interface Started {
   readonly instance: Instance;
@@ -83,8 +64,6 @@ async function measureGrowth(size: Size, all: readonly Started[]): Promise<Sampl
   ];
   return { 'rate@1': [one], 'rate@8': [many] };
 }
-
-const MISSING = { local: () => null, peers: () => null, Postgres: missingPostgres, Redis: missingRedis };
 
 function variantsOf(modes: readonly Mode[], count: number, measure: typeof measureAll): Variant[] {
   const countOf = (size: Size): number => (size.smoke ? INSTANCES : count);

@@ -7,7 +7,6 @@ import { startEpmdServer } from '../../runtime/dist/epmd-server.ts';
 import { tcpTransport } from '../../runtime/transport/tcp.ts';
 import { PaxosKV, startQuorate, type Quorate, type QuorateOptions } from '../../kv/index.ts';
 import { registerCounters } from './counters.ts';
-import { CountingServer } from './counting-server.ts';
 import { createDirectory } from './directory.ts';
 import { forkPeer } from './fork-peer.ts';
 import { serveHolders } from './lock-holder.ts';
@@ -24,7 +23,7 @@ export interface ClusterShape extends Pick<
   readonly members: number;
   /** The delay that is added to each round trip. It requires `threads: 0`. */
   readonly roundTripMs?: number;
-  /** The forked nodes host the `Counter` actors, and each runs a `CountingServer` named `counter`. */
+  /** The forked nodes host the `Counter` actors. */
   readonly hasCounters?: boolean;
 }
 
@@ -96,10 +95,7 @@ export async function startMember(
     }),
   );
   serveHolders(quorate);
-  if (hasCounters && number > 1) {
-    registerCounters(true);
-    await quorate.node.run((self) => CountingServer.start(undefined, { self, name: nameAtom('counter') }));
-  }
+  if (hasCounters && number > 1) registerCounters(true);
   await quorate.ready({ timeoutMs: READY_TIMEOUT_MS });
   return quorate;
 }

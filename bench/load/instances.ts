@@ -1,5 +1,6 @@
-/** Forks OS processes that share a store, and runs the commands of instance-peer.ts in them. */
+/** Forks OS processes that share a store, and runs commands in them. */
 import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expose, wrap, type Endpoint, type Remote } from 'comlink';
 import type { Commands } from './instance-peer.ts';
@@ -19,15 +20,33 @@ export async function forkInstance(url: string, kind: InstanceKind, name?: strin
 
 /** Forks an OS process that has not started a node yet. It exits with this OS process. */
 export function forkEmpty(): Instance {
-  const child = fork(fileURLToPath(new URL('./instance-peer.js', import.meta.url)));
-  process.prependOnceListener('exit', () => child.kill('SIGKILL'));
-  child.once('exit', (code, signal) => {
-    throw new Error(`an instance ended with ${signal ?? code}`);
-  });
-  return wrap<Commands>(endpointOf(child as Channel));
+  return forkCommands<Commands>('instance-peer.js').commands;
 }
 
-export function serveParent(commands: Commands): void {
+export interface Forked<Served> {
+  readonly commands: Remote<Served>;
+  /** Lets the OS process exit by itself, so that Node.js writes its profiles. */
+  stop(): Promise<void>;
+}
+
+/** Forks a program of this directory that calls `serveParent`. */
+export function forkCommands<Served>(program: string): Forked<Served> {
+  const child = fork(fileURLToPath(new URL(program, import.meta.url)));
+  process.prependOnceListener('exit', () => child.kill('SIGKILL'));
+  const fail = (code: number | null, signal: string | null): never => {
+    throw new Error(`an instance ended with ${signal ?? code}`);
+  };
+  child.once('exit', fail);
+  return {
+    commands: wrap<Served>(endpointOf(child as Channel)),
+    async stop() {
+      child.off('exit', fail).disconnect();
+      await once(child, 'exit');
+    },
+  };
+}
+
+export function serveParent(commands: object): void {
   process.on('disconnect', () => process.exit(0));
   expose(commands, endpointOf(process));
 }

@@ -1,5 +1,6 @@
 /** Generates the text of RESULTS.md and the performance tables of the README. */
 import { formatFooter, type Report } from '../report.ts';
+import { readTargets } from '../targets.ts';
 import { matrixLosses, readMatrix } from './matrix.ts';
 import { COLUMNS, describePeer, readFigure, readOurs, readRows, round, type Column, type RowResult } from './rows.ts';
 
@@ -97,12 +98,27 @@ ${formatTable(readMatrix(results))}
 ${MATRIX_METHOD}
 
 ${compareTables(results)}
-
+${formatTargetSection(results)}
 ## Where quorate loses
 
 ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
 
 ${METHOD}`;
+}
+
+function formatTargetSection(results: Results): string {
+  const rows = readTargets(results);
+  if (rows.length === 0) return '';
+  return `
+## Durable actors
+
+${formatTable(rows)}
+
+A ratio compares rates, unless its row names a latency (p50) or CPU time. 64 callers use 1,000 actors, on one instance in
+local mode and on three in the other modes. The comparisons with job queues use one instance.
+The floor does only the commits and socket writes that owned shards require. The baseline is an earlier release.
+To record this table, \`--results\` also needs \`--baseline\` and the job queues that \`--help\` names.
+`;
 }
 
 /** The two tables have different figures for the same call, and those of locks with new keys are far apart. */

@@ -1,7 +1,8 @@
 /** The published table of every everyday call in every mode. */
 import type { BenchCase } from '../case.ts';
 import { selectVariants } from '../cases/index.ts';
-import { MODES, PLAIN } from '../cases/matrix.bench.ts';
+import { PLAIN } from '../cases/matrix.bench.ts';
+import { MODES, type Mode } from '../load/modes.ts';
 import { WORKLOAD_NAMES, type WorkloadName } from '../load/workloads.ts';
 import type { Report } from '../report.ts';
 import { findFigure, readFigure, round } from './rows.ts';
@@ -34,7 +35,7 @@ export const matrixCase = (): BenchCase => selectVariants(CASE, [...MODES, PLAIN
 export function readMatrix(
   report: Report,
   calls: readonly WorkloadName[] = WORKLOAD_NAMES,
-  modes: readonly (typeof MODES)[number][] = MODES,
+  modes: readonly Mode[] = MODES,
 ): string[][] {
   const cell = (variant: string, call: string): string =>
     ['rate', 'p50'].flatMap((kind) => findFigure(report, CASE, variant, `${kind}@${call}`)?.value ?? []).join(', ');

@@ -1,7 +1,7 @@
 /** Runs the benchmark command with tiny workloads. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -80,6 +80,23 @@ test('without --json the results are a table on stdout', { skip: unlessSoak }, a
   assert.match(stdout, /-> quorate, one buffer \/ v8 rate: x [\d.]+ \[/);
   assert.match(stdout, /--smoke: the figures mean nothing/);
 });
+
+test(
+  'an instance gets the arguments of --node-arg, and exits so that it writes its profile',
+  { skip: unlessSoak },
+  async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'quorate-bench-test-'));
+    try {
+      const profile = ['--node-arg=--cpu-prof', `--node-arg=--cpu-prof-dir=${directory}`];
+      const { code } = await runBench('actors/send', '--smoke', '--only', 'quorate, local', ...profile);
+      assert.equal(code, 0);
+      const pids = new Set((await readdir(directory)).map((file) => file.split('.')[3]));
+      assert.equal(pids.size, 2, 'the OS processes of the variant and of its instance');
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  },
+);
 
 test('--help shows every option and case and runs none', async () => {
   const { stdout, stderr, code } = await runBench('--help');

@@ -1,7 +1,7 @@
 /** Checks which cases a command line selects. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isChosen, parseOptions, UsageError } from '../../bench/options.ts';
+import { filterVariants, isChosen, parseOptions, UsageError } from '../../bench/options.ts';
 
 const CASES = ['codec', 'kv/put', 'kv/durable', 'kv/killed'];
 
@@ -35,6 +35,23 @@ test('--passes and --scale take positive numbers, and are refused for published 
     ['--results', '--scale', '0.3'],
   ])
     assert.throws(() => select(...args), UsageError);
+});
+
+test('--only keeps the matching variants, and is refused if it matches none or would be published', () => {
+  const run = (): Promise<Record<string, number[]>> => Promise.resolve({});
+  const cases = [['quorate, local', 'floor, on Postgres'], ['etcd']].map((names) => ({
+    name: 'case',
+    about: '',
+    figures: {},
+    variants: names.map((name) => ({ name, run })),
+  }));
+  const keep = (text: string): string[][] =>
+    filterVariants(cases, parseOptions(['kv', '--only', text], CASES).only).map(({ variants }) =>
+      variants.map(({ name }) => name),
+    );
+  assert.deepEqual(keep('postgres'), [['floor, on Postgres']]);
+  for (const text of ['redis', '(']) assert.throws(() => keep(text), UsageError);
+  assert.throws(() => select('--results', '--only', 'local'), UsageError);
 });
 
 test('--results is refused together with a case name', () => {

@@ -7,6 +7,7 @@ import { formatResults, updateReadme, type Results } from '../../bench/results/m
 import { matrixCase } from '../../bench/results/matrix.ts';
 import { readRows, rowCases } from '../../bench/results/rows.ts';
 import { summarize } from '../../bench/statistics.ts';
+import { targetCases } from '../../bench/targets.ts';
 
 /** Every figure of quorate is 4,000 and every other figure is 1,000, so quorate wins on rates and loses on latency. */
 const results: Results = {
@@ -57,6 +58,21 @@ test('only the performance tables of the README are replaced', () => {
   assert.deepEqual(otherSections(updated), otherSections(readme));
   assert.match(updated, /^\| Write, 64 callers \| 4,000\/s \| 1,000\/s /m);
   assert.match(updated, /^\| On Node.js 20 \|[^]*^\| Actor call, 1,000 actors( \| 1,000\/s, 1 ms){3} \|$/m);
+});
+
+test('each target is listed as met, missed or not measured', () => {
+  // Every ratio is 3, except that the baseline has not run.
+  const cases = targetCases().map(({ name, about, variants, ratios = [] }) => ({
+    name,
+    about,
+    variants: variants.map((variant) => ({ name: variant.name, missing: null, error: null, figures: {} })),
+    ratios: ratios.filter(({ to }) => !to.startsWith('baseline')).map((ratio) => ({ ...ratio, ...summarize([3]) })),
+  }));
+  const page = formatResults({ ...results, cases: [...results.cases, ...cases] });
+  assert.match(page, /^\| Calls, local, to the floor \| actors\/call \| 3.00 \| at least 0.5 \| met \|$/m);
+  assert.match(page, /^\| Ordered messages, on Postgres.* \| at least 8 \| missed \|$/m);
+  assert.match(page, /^\| Latency of one caller.* \| at most 2 \| missed \|$/m);
+  assert.match(page, /^\| Sends, Paxos, to the baseline .* \| not measured \|$/m);
 });
 
 test('a report that lacks a figure is refused', () => {

@@ -1,0 +1,40 @@
+/** Lists the ratios of a report that have a target, and tells whether each target is met. */
+import type { BenchCase, Target } from './case.ts';
+import { benchCases } from './cases/index.ts';
+import { nameRatio, significant, type Report } from './report.ts';
+
+const HEADER = ['Comparison', 'Case', 'Ratio', 'Target', 'Result'];
+
+/** Returns the cases that have a target, for one pass each. */
+export function targetCases(): BenchCase[] {
+  const found = benchCases.filter(({ ratios = [] }) => ratios.some(({ target }) => target !== undefined));
+  return found.map((benchCase) => ({ ...benchCase, passes: 1 }));
+}
+
+/** Returns the header and a row for each target whose two variants were chosen, or nothing if there is no such target. */
+export function readTargets(report: Report): string[][] {
+  const rows = report.cases.flatMap(({ name, variants, ratios }) => {
+    const chosen = new Set(variants.map((variant) => variant.name));
+    return (benchCases.find((known) => known.name === name)?.ratios ?? []).flatMap((ratio) => {
+      const { target, of, to } = ratio;
+      if (target === undefined || !chosen.has(of) || !chosen.has(to)) return [];
+      const value = ratios.find((result) => nameRatio(result) === nameRatio(ratio))?.median;
+      const bound = 'atLeast' in target ? `at least ${target.atLeast}` : `at most ${target.atMost}`;
+      return [[target.label, name, significant(value ?? NaN), bound, judge(value, target)]];
+    });
+  });
+  return rows.length === 0 ? [] : [HEADER, ...rows];
+}
+
+function judge(value: number | undefined, target: Target): string {
+  if (value === undefined) return 'not measured';
+  return ('atLeast' in target ? value >= target.atLeast : value <= target.atMost) ? 'met' : 'missed';
+}
+
+export function formatTargets(report: Report): string {
+  const rows = readTargets(report);
+  if (rows.length === 0) return '';
+  const widths = HEADER.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
+  const lines = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] as number)).join('  '));
+  return `\n${lines.map((line) => line.trimEnd()).join('\n')}\n`;
+}
