@@ -11,7 +11,7 @@ export function targetCases(): BenchCase[] {
   return found.map((benchCase) => ({ ...benchCase, passes: 1 }));
 }
 
-/** Returns the header and a row for each target whose two variants were chosen, or nothing if there is no such target. */
+/** Returns the header and a row for each target whose two variants were chosen. Without such a target, it is empty. */
 export function readTargets(report: Report): string[][] {
   const rows = report.cases.flatMap(({ name, variants, ratios }) => {
     const chosen = new Set(variants.map((variant) => variant.name));
