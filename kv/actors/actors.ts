@@ -241,7 +241,8 @@ function call(
       key,
       method,
       args: encoded.ok ? encoded.value : unwrapChecked<never>(labelOf(definition.type, key, method), encoded),
-      options: (path ?? idempotencyKey ?? trace) === undefined ? undefined : { path, idempotencyKey, firstSentAt, trace },
+      options:
+        (path ?? idempotencyKey ?? trace) === undefined ? undefined : { path, idempotencyKey, firstSentAt, trace },
     };
     registrationOf(at, definition);
     const { caller } = channelAt(at, definition.type);

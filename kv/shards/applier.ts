@@ -85,7 +85,7 @@ export class Applier {
 
   /** Resolves when all commits so far have been applied, and the header says so. */
   async applyAll(): Promise<void> {
-    for (const end = this.#end; this.#log.header.from < end; ) await this.#applyUntil(end);
+    for (const end = this.#end; this.#log.header.from < end;) await this.#applyUntil(end);
   }
 
   #applyUntil(entry: number): Promise<void> {

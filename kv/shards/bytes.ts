@@ -58,7 +58,7 @@ export function field(bytes: string | null): string {
 
 export function fieldsIn(bytes: string, from = 0): (string | null)[] {
   const fields: (string | null)[] = [];
-  for (let at = from; at < bytes.length; ) {
+  for (let at = from; at < bytes.length;) {
     const size = (bytes.charCodeAt(at) << 16) | (bytes.charCodeAt(at + 1) << 8) | bytes.charCodeAt(at + 2);
     at += 3;
     fields.push(size === 0 ? null : bytes.slice(at, (at += size - 1)));

@@ -69,7 +69,9 @@ export class CommittedRows {
       );
       const isAnswered = !answers.includes(null);
       if (!isAnswered && !(await isCurrent())) continue;
-      const layers = await Promise.all(answers.map(async (answer, i) => answer ?? this.#readLog(logs[i] as number, query)));
+      const layers = await Promise.all(
+        answers.map(async (answer, i) => answer ?? this.#readLog(logs[i] as number, query)),
+      );
       const result = await readRows(layers, map);
       // Without the word of an owner, a shard may have been in a log that was not read.
       if ((isAnswered && !hasFree) || (await isCurrent())) return result;

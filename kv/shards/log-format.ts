@@ -47,7 +47,9 @@ export function encodeCommit(first: number, epoch: number, changes: readonly Row
     body += row;
   }
   bodies.push(body);
-  return bodies.map((one, i) => sortable(first + i) + sortable(epoch) + (i === bodies.length - 1 ? LAST : CONTINUED) + one);
+  return bodies.map(
+    (one, i) => sortable(first + i) + sortable(epoch) + (i === bodies.length - 1 ? LAST : CONTINUED) + one,
+  );
 }
 
 /** A slot without an entry. The owners of a log never write the same bytes. */

@@ -37,7 +37,7 @@ export class Mailboxes {
 
   async shardsWithEntries(): Promise<number[]> {
     const shards = new Set<number>();
-    for (let range = ALL_KEYS; ; ) {
+    for (let range = ALL_KEYS; ;) {
       const { rows, last } = await this.#table.page({ range, limit: ENTRIES_PER_PAGE, valueBytes: 0 });
       for (const [key] of rows) shards.add(numberAt(key, 0));
       if (last === null) return [...shards];
@@ -46,7 +46,7 @@ export class Mailboxes {
   }
 
   async *entriesOf(shard: number): AsyncGenerator<Entry, void> {
-    for (let range = rangeOfPrefix(sortable(shard)); ; ) {
+    for (let range = rangeOfPrefix(sortable(shard)); ;) {
       const { rows, last } = await this.#table.page({ range, limit: ENTRIES_PER_PAGE });
       yield* rows;
       if (last === null) return;

@@ -134,7 +134,8 @@ export class OwnedRows implements RowSource, ApplierHost {
   /** Applies everything, and leaves no values in the log unless there have been further changes. */
   async clear(): Promise<void> {
     await this.whenApplied();
-    if (this.#isCommitting || this.#isCleared || this.#log.header.from !== this.#log.next) return this.#clearing ?? undefined;
+    if (this.#isCommitting || this.#isCleared || this.#log.header.from !== this.#log.next)
+      return this.#clearing ?? undefined;
     this.#isCleared = true;
     await (this.#clearing = this.#log.clear());
     this.#clearing = null;

@@ -79,7 +79,7 @@ export async function withChanges(query: Query, layers: readonly Changes[], read
 /** The first `limit` rows. */
 export async function listRows(read: ReadPage, query: Query): Promise<Row[]> {
   let rows: Row[] = [];
-  for (let { range } = query; ; ) {
+  for (let { range } = query; ;) {
     const page = await read({ ...query, range, limit: query.limit - rows.length });
     rows = rows.concat(page.rows);
     if (page.last === null || rows.length >= query.limit) return rows.slice(0, query.limit);
@@ -89,7 +89,7 @@ export async function listRows(read: ReadPage, query: Query): Promise<Row[]> {
 
 /** Yields all rows of a range, with one page in memory. */
 export async function* scanRows(read: ReadPage, range: KeyRange, valueBytes?: number): AsyncGenerator<Row, void> {
-  for (let rest: KeyRange | null = range; rest !== null; ) {
+  for (let rest: KeyRange | null = range; rest !== null;) {
     const page: RowPage = await read({ range: rest, limit: ROWS_PER_PAGE, valueBytes });
     yield* page.rows;
     rest = page.last === null ? null : rangeAfter(rest, page.last);

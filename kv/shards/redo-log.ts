@@ -82,10 +82,16 @@ export class RedoLog {
 
   async #takeHeader(): Promise<void> {
     const { registers } = this.#store;
-    for (let current = await registers.read(this.#keys.header); ; ) {
+    for (let current = await registers.read(this.#keys.header); ;) {
       const { epoch, from, batch, isApplying, voided } = headerIn(current);
       if (epoch > this.#epoch) throw this.#fenced();
-      this.header = { epoch: this.#epoch, from, batch, isApplying: false, voided: isApplying ? [...voided, batch] : voided };
+      this.header = {
+        epoch: this.#epoch,
+        from,
+        batch,
+        isApplying: false,
+        voided: isApplying ? [...voided, batch] : voided,
+      };
       const swapped = await registers.swap(this.#keys.header, current.version, bytesOf(this.header));
       current = swapped.current;
       if (swapped.isWritten) return void (this.#headerVersion = current.version);
@@ -94,7 +100,7 @@ export class RedoLog {
 
   /** Changes the version of the slot that the former owner would write next. */
   async #seal(): Promise<void> {
-    for (let isSealed = false; !isSealed; ) {
+    for (let isSealed = false; !isSealed;) {
       const slots = await this.#keys.listSlots();
       this.next = endOfLog(slots, this.header.from);
       for (let index = 0; index < SLOTS; index++) {

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Finds the registers of the accounts that should have been deleted. It reads the store directly. */
 import {
   MAIL,

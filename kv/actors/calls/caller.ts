@@ -102,7 +102,8 @@ export class Caller {
         if (call.isUncertain && answer.error.code === 'overloaded') return;
         return this.#refuse(call, fromSentError(answer.error));
       case 'forgotten':
-        if (call.isUncertain) return this.#fail(call, actorError('actor_call_forgotten', 'unknown', this.#fieldsOf(call.request)));
+        if (call.isUncertain)
+          return this.#fail(call, actorError('actor_call_forgotten', 'unknown', this.#fieldsOf(call.request)));
         // No attempt has run, so the call can start over as a new one.
         this.#remove(call);
         this.#add(call);
@@ -133,7 +134,9 @@ export class Caller {
     const timeoutMs = Math.ceil(call.startedMs + call.timeoutMs - nowMs);
     const sent: SentCall = [key, method, args, number, doneBelow, sentAtMs, timeoutMs, isUncertain, options];
     call.attempts += 1;
-    call.sent = this.#router.link.request(host, 'call', sent, args.length, (answer) => this.#onAnswer(call, host, answer));
+    call.sent = this.#router.link.request(host, 'call', sent, args.length, (answer) =>
+      this.#onAnswer(call, host, answer),
+    );
   }
 
   #sendWaiting(): void {
@@ -200,7 +203,10 @@ export class Caller {
   }
 
   #timeoutError({ request, timeoutMs, attempts }: PendingCall): StoreError {
-    return actorError(attempts === 0 ? 'actor_no_host' : 'actor_call_timeout', 'unknown', { ...this.#fieldsOf(request), timeoutMs });
+    return actorError(attempts === 0 ? 'actor_no_host' : 'actor_call_timeout', 'unknown', {
+      ...this.#fieldsOf(request),
+      timeoutMs,
+    });
   }
 
   #abortError(request: ActorRequest, outcome: 'unknown' | 'not-applied', signal: AbortSignal): StoreError {

@@ -28,7 +28,11 @@ export async function runReader(actor: ReadActor, invocation: Invocation, signal
   return (actor.runner.instance.isOpen ? start() : await actor.turns.perform(open)).read;
 }
 
-function read({ at, record, storage, runner }: ReadActor, invocation: Invocation, signal?: AbortSignal): Promise<Outcome> {
+function read(
+  { at, record, storage, runner }: ReadActor,
+  invocation: Invocation,
+  signal?: AbortSignal,
+): Promise<Outcome> {
   const { instance, self } = runner;
   const [ending, rows] = [new AbortController(), storage.snapshot()];
   const run = instance.prepareRead(invocation, rows, ending.signal);
@@ -45,7 +49,8 @@ function read({ at, record, storage, runner }: ReadActor, invocation: Invocation
       interrupt(failed(actorError('actor_method_stuck', 'unknown', { call, limit: CALL_MS_MAX })));
     });
     const listeners = [self.signal, signal].map((one) => onAbort(one, () => interrupt(runner.interrupted())));
-    const start = (): void => void (signal?.aborted === true || !self.alive ? interrupt(runner.interrupted()) : run().then(finish));
+    const start = (): void =>
+      void (signal?.aborted === true || !self.alive ? interrupt(runner.interrupted()) : run().then(finish));
     record.rows.after(record.group, start);
   });
 }

@@ -74,7 +74,8 @@ export class ResultLog {
         if (bytes + length + ENTRY_BYTES > SESSION_BYTES_MAX) session[1] = number + 1;
         else bytes += length + ENTRY_BYTES;
       }
-      if (session[3].some(([number]) => number < session[1])) session[3] = session[3].filter(([number]) => number >= session[1]);
+      if (session[3].some(([number]) => number < session[1]))
+        session[3] = session[3].filter(([number]) => number >= session[1]);
     }
     this.bytes = bytes + sessions.length * IDENTITY_BYTES;
     return [sessions, this.#forgottenMs];

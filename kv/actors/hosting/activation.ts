@@ -215,7 +215,8 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
   #refusalOf({ key, method, path }: ActorCall): StoreError | null {
     const { type, queueMax: limit } = this.definition;
     const start = path?.findIndex((step) => step.callId === this.running?.callId) ?? -1;
-    if (path !== undefined && start !== -1) return cycleError([...path.slice(start), { label: labelOf(type, key, method) }]);
+    if (path !== undefined && start !== -1)
+      return cycleError([...path.slice(start), { label: labelOf(type, key, method) }]);
     if (this.turns.calls.size < limit || method === REPAIR) return null;
     return actorError('actor_overloaded', 'not-applied', { actor: labelOf(type, key), limit });
   }
@@ -254,7 +255,8 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
   #retireWhenIdle(): void {
     const leftMs = this.#usedAtMs + this.definition.idleMs - this.at.env.now();
     if (leftMs <= 0 && this.#tracked === 0) return this.retire();
-    if (leftMs < Infinity) this.#idle = this.at.timers.add(leftMs > 0 ? leftMs : this.definition.idleMs, () => this.#retireWhenIdle());
+    if (leftMs < Infinity)
+      this.#idle = this.at.timers.add(leftMs > 0 ? leftMs : this.definition.idleMs, () => this.#retireWhenIdle());
   }
 
   #endIfRetired(): void {

@@ -46,7 +46,8 @@ export class Activations {
     loading.uses.push(use);
     if (known !== undefined && (!isNested || known.isStarted)) return;
     const start = (): boolean => !loading.isStarted && (loading.isStarted = true);
-    const activate = (): object | null => (start() ? (shard.track(this.#load(store, shard, key, loading)), loading) : null);
+    const activate = (): object | null =>
+      start() ? (shard.track(this.#load(store, shard, key, loading)), loading) : null;
     this.#host.capacity.admit({ activate, refuse: () => start() && this.#finish(key, loading, null) }, isNested);
   }
 

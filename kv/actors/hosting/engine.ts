@@ -55,8 +55,10 @@ export class Engine implements ActivationHost {
     this.#store = new RecordStore(owner.rows, at.env);
     this.#outbox = new Outbox(at, owner);
     this.#mailboxes = new Mailboxes(registersAt(at), owner.type);
-    for (const work of this.#kindsOfWork()) this.#dispatchers.set(SCHEDULES[work.schedule], new Dispatcher(at, this.#store, work));
-    this.#store.onScheduled = (schedule, { number }) => this.#dispatchers.get(schedule)?.add(this.shards.get(number) as HostedShard);
+    for (const work of this.#kindsOfWork())
+      this.#dispatchers.set(SCHEDULES[work.schedule], new Dispatcher(at, this.#store, work));
+    this.#store.onScheduled = (schedule, { number }) =>
+      this.#dispatchers.get(schedule)?.add(this.shards.get(number) as HostedShard);
     owner.rows.afterCommit = (changes) => this.#afterCommit(changes);
   }
 
@@ -73,11 +75,19 @@ export class Engine implements ActivationHost {
     const { epoch, crashed } = owner.map;
     const records = await this.#store.loadShards(acquired);
     const withEntries = new Set(await owner.persist(() => this.#mailboxes.shardsWithEntries()));
-    const headStart = crashed.some((number) => acquired.includes(number)) ? sleep(this.at.env, AFTER_CRASH_MS, true) : null;
+    const headStart = crashed.some((number) => acquired.includes(number))
+      ? sleep(this.at.env, AFTER_CRASH_MS, true)
+      : null;
     this.#outbox.onAcquired();
     for (const record of records) {
       const hasCrashed = crashed.includes(record.number);
-      const shard: HostedShard = new HostedShard(this.#host, this.#intakeOf(() => shard), record, epoch, hasCrashed);
+      const shard: HostedShard = new HostedShard(
+        this.#host,
+        this.#intakeOf(() => shard),
+        record,
+        epoch,
+        hasCrashed,
+      );
       this.shards.set(record.number, shard);
       if (!withEntries.has(record.number)) shard.intake.onDrained();
       // A delayed message in the mailbox may be due before those that the actors have.
@@ -175,7 +185,9 @@ export class Engine implements ActivationHost {
       mailboxes: this.#mailboxes,
       find: (key) => this.activations.find(key)?.record,
       load: (key, until) =>
-        new Promise((resolve) => this.use(shard(), key, false, (actor) => (actor?.track(until), resolve(actor !== null)))),
+        new Promise((resolve) =>
+          this.use(shard(), key, false, (actor) => (actor?.track(until), resolve(actor !== null))),
+        ),
       persist: (operation) => this.owner.persist(operation),
     };
   }
@@ -200,7 +212,12 @@ export class Engine implements ActivationHost {
         : claim.yieldUntil(actor.turns.perform(() => undefined)).then(() => deliverMessages(actor));
     return [
       { schedule: 'inbox', isAlwaysDue: true, slots: concurrency, run: onActor(deliver) },
-      { schedule: 'timers', slots: () => Math.ceil(wakeupsPerSecond()), perSecond: wakeupsPerSecond, run: onActor(wake) },
+      {
+        schedule: 'timers',
+        slots: () => Math.ceil(wakeupsPerSecond()),
+        perSecond: wakeupsPerSecond,
+        run: onActor(wake),
+      },
       {
         schedule: 'tasks',
         slots: concurrency,

@@ -119,7 +119,8 @@ class Host implements PlacedHost, ServingHost {
   }
 
   fail(error: unknown): void {
-    if (this.process.alive) innerOf(this.process).end(error instanceof StoreError ? tuple(Exit.shutdown, error.message) : reasonOf(error));
+    if (this.process.alive)
+      innerOf(this.process).end(error instanceof StoreError ? tuple(Exit.shutdown, error.message) : reasonOf(error));
   }
 
   onCommit(changes: readonly Row<string | null>[]): void {

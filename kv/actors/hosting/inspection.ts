@@ -57,8 +57,7 @@ export function answerAsSupervisor(self: Self, message: unknown, activations: Ac
 }
 
 function answerOf(request: unknown, activations: Activations): unknown {
-  if (request === WHICH_CHILDREN)
-    return activations().map((pid) => tuple(undefined, pid, nameAtom('worker'), []));
+  if (request === WHICH_CHILDREN) return activations().map((pid) => tuple(undefined, pid, nameAtom('worker'), []));
   if (request !== COUNT_CHILDREN) return tuple(nameAtom('error'), nameAtom('badarg'));
   const size = activations().length;
   const counts = { specs: size, active: size, supervisors: 0, workers: size };

@@ -86,11 +86,14 @@ export class HostMetrics {
     const text = String(counts.slice(1));
     this.#isTellDue = false;
     if (!members.has(this.#pid)) return;
-    for (const known of [this.#heard, this.#told]) for (const key of known.keys()) if (!members.all.some(({ pid }) => pid.key === key)) known.delete(key);
+    for (const known of [this.#heard, this.#told])
+      for (const key of known.keys()) if (!members.all.some(({ pid }) => pid.key === key)) known.delete(key);
     for (const { pid, version } of members.all) {
       if (pid.equals(this.#pid) || version === 0 || (this.#told.get(pid.key) ?? '0,0') === text) continue;
       this.#told.set(pid.key, '');
-      void link.ask(pid, 'parked', counts, 0, TELL_MS).then((isTold) => (isTold === null ? this.tellSoon() : this.#told.set(pid.key, text)));
+      void link
+        .ask(pid, 'parked', counts, 0, TELL_MS)
+        .then((isTold) => (isTold === null ? this.tellSoon() : this.#told.set(pid.key, text)));
     }
   }
 

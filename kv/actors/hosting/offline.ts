@@ -23,7 +23,15 @@ export function withShards<T>(
     const { map, members } = channelAt(at, type).router;
     const host: ShardHost = { at, type, pid: self.pid, map, signal: self.signal, fail };
     // As a member, it keeps hosts from taking its log.
-    await acquire(at, { operation: 'actors', kind: 'actors', name: type, owner: self, permits: SHARED, data: 0, onLost: fail });
+    await acquire(at, {
+      operation: 'actors',
+      kind: 'actors',
+      name: type,
+      owner: self,
+      permits: SHARED,
+      data: 0,
+      onLost: fail,
+    });
     await Promise.all([map.read(), members.read()]);
     await recoverLogs(host, members);
     const owner = await ShardOwner.join(host);

@@ -63,7 +63,7 @@ export class Placement {
   async run(): Promise<void> {
     const host = this.#host;
     const { env } = host.at;
-    for (let pollAtMs = 0; !host.isStopping && !host.signal.aborted; ) {
+    for (let pollAtMs = 0; !host.isStopping && !host.signal.aborted;) {
       const next = (this.#next = new AbortController());
       const isPoll = env.now() >= pollAtMs;
       if (isPoll) pollAtMs = env.now() + POLL_MS;
@@ -147,9 +147,12 @@ export class Placement {
       if (this.#wanted.size > 0 && host.isThreadBusy) await waitFor(this.#check(false));
       const { engine } = this;
       const shards = [...(engine?.shards.values() ?? [])];
-      const queued = new Set(engine?.activations.inShards(new Set(shards)).flatMap((one) => (one.turns.isIdle ? [] : one.shard)));
+      const queued = new Set(
+        engine?.activations.inShards(new Set(shards)).flatMap((one) => (one.turns.isIdle ? [] : one.shard)),
+      );
       for (const shard of shards)
-        if (shard.busySinceMs > stoppedMs && (!queued.has(shard) || env.now() > stoppedMs + BACKLOG_MS)) shard.status = 'paused';
+        if (shard.busySinceMs > stoppedMs && (!queued.has(shard) || env.now() > stoppedMs + BACKLOG_MS))
+          shard.status = 'paused';
       const quiet = shards.filter((shard) => shard.status === 'paused' && isQuiet(shard));
       if (quiet.length === shards.length && !host.isThreadBusy) return waitFor(engine?.release(quiet, true));
       if (engine === null || quiet.length === 0) continue;

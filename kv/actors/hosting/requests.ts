@@ -6,7 +6,16 @@ import { shardOfActor } from '../../coordination/placement/choice.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Row } from '../../shards/pages.ts';
 import { labelOf } from '../address.ts';
-import { callOf, PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall, type SentCall } from '../calls/call.ts';
+import {
+  callOf,
+  PROBE,
+  refused,
+  REPAIR,
+  RETRY,
+  type ActorAnswer,
+  type ActorCall,
+  type SentCall,
+} from '../calls/call.ts';
 import { actorError } from '../error-messages.ts';
 import { returned } from '../outcome.ts';
 import { Batches, CHANGED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
@@ -149,7 +158,11 @@ export class RequestServer {
     });
   }
 
-  #onChanges(from: Pid, request: ChangesRequest, answer: (changes: Exchanges['changes'][1], bytes?: number) => void): void {
+  #onChanges(
+    from: Pid,
+    request: ChangesRequest,
+    answer: (changes: Exchanges['changes'][1], bytes?: number) => void,
+  ): void {
     const { engine } = this.#host.placement;
     const isOwned = (number: number): boolean => {
       const shard = engine?.shards.get(number);
@@ -162,13 +175,17 @@ export class RequestServer {
       if (!request.shards.every(isOwned)) return answer(null);
       if (request.follows) this.#follow(request.range.from, from);
       const changes = rows.committedChanges(request);
-      answer(changes, changes.rows.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0));
+      answer(
+        changes,
+        changes.rows.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0),
+      );
     });
   }
 
   #follow(key: string, pid: Pid): void {
     const nowMs = this.#host.at.env.now();
-    if (nowMs > this.#followersSinceMs + 2 * POLL_MS) [this.#followers, this.#followersSinceMs] = [[new Map(), this.#followers[0]], nowMs];
+    if (nowMs > this.#followersSinceMs + 2 * POLL_MS)
+      [this.#followers, this.#followersSinceMs] = [[new Map(), this.#followers[0]], nowMs];
     const [recent, older] = this.#followers;
     older.get(key)?.delete(pid.key);
     recent.set(key, (recent.get(key) ?? new Map<string, Pid>()).set(pid.key, pid));

@@ -23,7 +23,7 @@ export class Slots {
 
   free(count = 1): void {
     this.#used -= count;
-    for (let next; (next = this.#waiting.first) !== undefined && this.#used + next[0] <= this.#limit(); ) {
+    for (let next; (next = this.#waiting.first) !== undefined && this.#used + next[0] <= this.#limit();) {
       this.#waiting.shift();
       this.#used += next[0];
       next[1]();

@@ -35,7 +35,8 @@ export class Backlogs {
 
   /** Must be called for each message. The promise rejects with a `StoreError`. */
   countIfDue(key: string, limit: number): Promise<void> | null {
-    if (this.#at.env.random() * limit >= COUNTS_PER_BACKLOG || limit === Infinity || this.#refusedAtMs.has(key)) return null;
+    if (this.#at.env.random() * limit >= COUNTS_PER_BACKLOG || limit === Infinity || this.#refusedAtMs.has(key))
+      return null;
     const count = this.#counts.get(key) ?? this.#count(key, limit).finally(() => this.#counts.delete(key));
     this.#counts.set(key, count);
     return count;

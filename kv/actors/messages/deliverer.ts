@@ -34,7 +34,7 @@ export async function deliverMessages(actor: Receiver): Promise<void> {
     return mayRun && first !== undefined && first.group <= record.rows.durable ? first : null;
   };
   const deliverUnsuspected = (): void | Promise<void> => {
-    for (let row; (row = next()) !== null; ) {
+    for (let row; (row = next()) !== null;) {
       const message = messageIn(row.value);
       if (quarantine.suspects(message, row.atMs)) return;
       left -= 1;
@@ -48,11 +48,15 @@ export async function deliverMessages(actor: Receiver): Promise<void> {
   }
   const group = inbox.loaded[0]?.group ?? 0;
   if (group > record.rows.durable) await new Promise<void>((resolve) => record.rows.after(group, resolve));
-  if (record.notes.expiresMs !== undefined) for (const { value } of inbox.loaded) actor.runner.keys.prefetch(messageIn(value));
-  for (let row; (row = next()) !== null && at.env.now() <= untilMs; ) {
+  if (record.notes.expiresMs !== undefined)
+    for (const { value } of inbox.loaded) actor.runner.keys.prefetch(messageIn(value));
+  for (let row; (row = next()) !== null && at.env.now() <= untilMs;) {
     const [{ key }, message] = [row, messageIn(row.value)];
     if (!quarantine.suspects(message, row.atMs)) await turns.perform(deliverUnsuspected);
-    else await quarantine.run(message, () => turns.perform(() => (next()?.key === key ? deliverSuspect(actor) : undefined)));
+    else
+      await quarantine.run(message, () =>
+        turns.perform(() => (next()?.key === key ? deliverSuspect(actor) : undefined)),
+      );
   }
 }
 
@@ -73,11 +77,14 @@ function deliver(actor: Receiver, key: string, message: Message): void | Promise
   const { at, record, definition } = actor;
   const nowMs = message.retryMs === undefined ? Infinity : at.env.systemTime();
   // A message that was retried by an operator has gone ahead of this one.
-  if ((message.retryMs ?? 0) > nowMs) return holdUntil(actor, key, { ...message, starts: undefined }, message.retryMs as number);
+  if ((message.retryMs ?? 0) > nowMs)
+    return holdUntil(actor, key, { ...message, starts: undefined }, message.retryMs as number);
   const onOutcome = (outcome: Outcome): void => finish(actor, key, message, outcome);
   if (!definition.readOnly.has(message.method)) return actor.runner.deliver(message, onOutcome);
   const task = encodeMessage({ ...message, isStarted: true, retryMs: undefined, awaitsDeployMs: undefined });
-  return actor.runner.deliver(message, onOutcome, () => record.addTo(record.mail.tasks, Math.floor(at.env.systemTime()), task));
+  return actor.runner.deliver(message, onOutcome, () =>
+    record.addTo(record.mail.tasks, Math.floor(at.env.systemTime()), task),
+  );
 }
 
 function finish(actor: Receiver, key: string, message: Message, outcome: Outcome): void {

@@ -41,7 +41,9 @@ export function onFailure(
   const { attempts, starts } = attemptsAfter(message.attempts ?? 0, outcome);
   const failed = { ...message, attempts, starts, awaitsDeployMs: undefined, retryMs: undefined };
   if (attempts < definition.attemptsMax && code !== 'key_reused') {
-    const delayMs = Math.ceil(Math.min(definition.retryMs * 2 ** (attempts - 1), Math.max(RETRY_MS_MAX, definition.retryMs)));
+    const delayMs = Math.ceil(
+      Math.min(definition.retryMs * 2 ** (attempts - 1), Math.max(RETRY_MS_MAX, definition.retryMs)),
+    );
     log(at, { code: 'actor_message_failed', ...fields, retryMs: delayMs, stack });
     return { ...failed, retryMs: nowMs + delayMs };
   }

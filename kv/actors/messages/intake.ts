@@ -120,7 +120,8 @@ export class Intake {
     for (const [stream, [, atMs]] of received) {
       const isSilent = Math.max(this.#sinceMs, this.#heardAtMs.get(stream) ?? 0) < nowMs - SESSION_MS;
       const isOld = received.size > STREAMS_MAX && atMs < systemMs - SESSION_MS;
-      if (!stream.startsWith(LOG_STREAM) && (isSilent || isOld) && received.delete(stream)) this.#heardAtMs.delete(stream);
+      if (!stream.startsWith(LOG_STREAM) && (isSilent || isOld) && received.delete(stream))
+        this.#heardAtMs.delete(stream);
     }
   }
 }

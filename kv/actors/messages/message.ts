@@ -63,6 +63,11 @@ export function parcelsIn(bytes: string): readonly [name: string | null, parcels
   const [name = null, ...fields] = fieldsIn(bytes);
   const parcels: Parcel[] = [];
   for (let i = 0; i < fields.length; i += 4)
-    parcels.push([fields[i] as string, textOfBytes(fields[i + 1] as string), fields[i + 2] !== null, fields[i + 3] as string]);
+    parcels.push([
+      fields[i] as string,
+      textOfBytes(fields[i + 1] as string),
+      fields[i + 2] !== null,
+      fields[i + 3] as string,
+    ]);
   return [name, parcels];
 }

@@ -38,7 +38,9 @@ export class Outbox implements Stream<Posted> {
     this.#owner = owner;
     this.#prefix = outboxPrefix(owner.log);
     this.#epoch = this.epoch();
-    this.id = LOG_STREAM + createHash('sha256').update(`${owner.log} ${owner.type}`, 'utf16le').digest('base64url').slice(0, 12);
+    this.id =
+      LOG_STREAM +
+      createHash('sha256').update(`${owner.log} ${owner.type}`, 'utf16le').digest('base64url').slice(0, 12);
   }
 
   get isFull(): boolean {
@@ -56,7 +58,9 @@ export class Outbox implements Stream<Posted> {
 
   /** Resolves when the messages so far have left the outbox. Until then, their senders must not move. */
   whenStored(): Promise<void> {
-    return new Promise((resolve) => (this.#unstored.size === 0 ? resolve() : this.#waiting.push([this.#last, resolve])));
+    return new Promise((resolve) =>
+      this.#unstored.size === 0 ? resolve() : this.#waiting.push([this.#last, resolve]),
+    );
   }
 
   /** Must be called before actors of newly acquired shards send. */
@@ -108,7 +112,7 @@ export class Outbox implements Stream<Posted> {
 
   #wake(): void {
     const [oldest] = this.#unstored;
-    for (let first; (first = this.#waiting[0]) !== undefined && (oldest === undefined || oldest > first[0]); ) {
+    for (let first; (first = this.#waiting[0]) !== undefined && (oldest === undefined || oldest > first[0]);) {
       this.#waiting.shift();
       first[1]();
     }

@@ -55,7 +55,11 @@ export class Sender implements Stream<Send> {
    * Lets the application write an entry in a transaction of its own. Transactions commit in any order, so the entry
    * names no stream. It calls `insert` at once. @throws `overloaded`
    */
-  sendWith(outgoing: Outgoing, backlogMax: number, insert: (entry: string, bytes: string) => Promise<void>): Promise<void> {
+  sendWith(
+    outgoing: Outgoing,
+    backlogMax: number,
+    insert: (entry: string, bytes: string) => Promise<void>,
+  ): Promise<void> {
     this.backlogs.assertRoom(outgoing.to.key, backlogMax);
     const [shard, parcel] = [shardOfActor(outgoing.to.key), this.#parcelOf(outgoing)];
     const entry = this.#courier.mailboxes.registerOf(shard, this.epoch() + this.id + parcel[0]);

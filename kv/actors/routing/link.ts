@@ -16,7 +16,9 @@ export interface Exchanges {
   parked: readonly [readonly [host: Pid, parked: number, blocked: number], true];
 }
 
-export type Request = { [K in keyof Exchanges]: readonly [id: number, kind: K, body: Exchanges[K][0]] }[keyof Exchanges];
+export type Request = {
+  [K in keyof Exchanges]: readonly [id: number, kind: K, body: Exchanges[K][0]];
+}[keyof Exchanges];
 export type Requests = readonly [from: Pid, session: string, requests: readonly Request[]];
 /** An answer with the id `CHANGED` is the key of a row that the thread follows. */
 export type Answer = readonly [id: number, answer: unknown];
@@ -67,7 +69,9 @@ export class Link {
   constructor(at: Scheduler, self: Pid) {
     const session = Buffer.from(at.env.randomBytes(12)).toString('base64url');
     this.#at = at;
-    this.#batches = new Batches(at, (host, requests) => at.send(self, host, [self, session, requests] satisfies Requests));
+    this.#batches = new Batches(at, (host, requests) =>
+      at.send(self, host, [self, session, requests] satisfies Requests),
+    );
   }
 
   /** Returns an id for `cancel`. The answer is null if the host was lost. */

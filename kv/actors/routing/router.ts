@@ -79,7 +79,8 @@ export class Router {
     }
     const { wanting, assigned } = this.#shares;
     const member = assigned[shard];
-    const isBest = member === undefined || member.version >= version || wanting.every((one) => one.version <= member.version);
+    const isBest =
+      member === undefined || member.version >= version || wanting.every((one) => one.version <= member.version);
     return isBest ? member : choose(shard, version, wanting);
   }
 

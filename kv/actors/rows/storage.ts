@@ -1,5 +1,13 @@
 /** The rows of one actor's collections, and snapshots of them for read-only methods. */
-import { NO_ROWS, pageOfMap, withChanges, type Query, type Row, type RowPage, type RowSource } from '../../shards/pages.ts';
+import {
+  NO_ROWS,
+  pageOfMap,
+  withChanges,
+  type Query,
+  type Row,
+  type RowPage,
+  type RowSource,
+} from '../../shards/pages.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { storagePrefix } from '../storage/row-keys.ts';
 
@@ -10,7 +18,10 @@ export function rowsBelow(source: RowSource, prefix: string): RowSource {
     async page(query) {
       const range = { from: prefix + query.range.from, to: prefix + query.range.to };
       const { rows, last } = await source.page({ ...query, range });
-      return { rows: rows.map(([key, value]) => [key.slice(prefix.length), value]), last: last?.slice(prefix.length) ?? null };
+      return {
+        rows: rows.map(([key, value]) => [key.slice(prefix.length), value]),
+        last: last?.slice(prefix.length) ?? null,
+      };
     },
   };
 }
@@ -34,7 +45,10 @@ export class RowSnapshot implements RowSource {
   }
 
   readonly page = async (query: Query): Promise<RowPage> => {
-    const former = pageOfMap(this.#former, query).rows.map(async ([key, value]): Promise<Row<string | null>> => [key, await value]);
+    const former = pageOfMap(this.#former, query).rows.map(async ([key, value]): Promise<Row<string | null>> => [
+      key,
+      await value,
+    ]);
     const [page, rows] = await Promise.all([this.#present.page(query), Promise.all(former)]);
     return withChanges(query, [{ rows, last: null }], () => Promise.resolve(page));
   };

@@ -1,7 +1,16 @@
 /** The object of the application's class in one activation. It runs each method as a transaction on the record. */
 import { createHash } from 'node:crypto';
 import { types } from 'node:util';
-import { abortWith, innerOf, isThenable, onAbort, runAs, runOutside, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
+import {
+  abortWith,
+  innerOf,
+  isThenable,
+  onAbort,
+  runAs,
+  runOutside,
+  type LocalProcess,
+  type Scheduler,
+} from '../../../runtime/internal.ts';
 import { runBehind } from '../../calls/output-gate.ts';
 import { StoreError } from '../../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';

@@ -1,6 +1,12 @@
 /** Reads the actors of a type without activating them: their keys in order, or their committed states. */
 import type { Scheduler } from '../../../runtime/internal.ts';
-import { assertValidOptions, POSITIVE_INTEGER, SIGNAL, type OptionRule, type OptionRules } from '../../calls/options.ts';
+import {
+  assertValidOptions,
+  POSITIVE_INTEGER,
+  SIGNAL,
+  type OptionRule,
+  type OptionRules,
+} from '../../calls/options.ts';
 import { aborted } from '../../errors.ts';
 import { isWellFormed, rangeAfter, rangeOfPrefix, type KeyRange } from '../../order.ts';
 import { within } from '../../waiting.ts';

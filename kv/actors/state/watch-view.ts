@@ -59,7 +59,10 @@ async function* views(actor: WatchedActor, signal: AbortSignal): AsyncGenerator<
 }
 
 /** Yields the stored state whenever it differs from the one yielded last. */
-async function* watchState({ at, definition, key }: WatchedActor, signal: AbortSignal): AsyncGenerator<StoredState, void> {
+async function* watchState(
+  { at, definition, key }: WatchedActor,
+  signal: AbortSignal,
+): AsyncGenerator<StoredState, void> {
   let yielded: string | null | undefined;
   for await (const head of channelAt(at, definition.type).feeds.watch(key, signal)) {
     const { state = null, layout } = head ?? {};

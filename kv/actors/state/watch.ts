@@ -62,7 +62,7 @@ export class Feeds {
     const [feed, firstRead] = this.#join(key, listener);
     capacity.add(READER_BYTES);
     try {
-      for (let yielded: Feed['latest'] | undefined; !signal.aborted; ) {
+      for (let yielded: Feed['latest'] | undefined; !signal.aborted;) {
         if (closed?.aborted === true) throw coordinationError('lock_service_ended', 'not-applied', {});
         if (feed.lastRead >= firstRead && feed.latest !== yielded) yield (yielded = feed.latest).head;
         else await new Promise<void>((resolve) => (resume = resolve));
@@ -80,7 +80,16 @@ export class Feeds {
     const known = this.#feeds.get(headKey(key));
     if (known !== undefined) return (known.listeners.add(listener), refresh(known), [known, known.reads + 1]);
     const [shard, latest, listeners] = [shardOfActor(key), { row: null, head: null }, new Set([listener])];
-    const feed: Feed = { shard, latest, reads: 0, lastRead: 0, owner: undefined, isDue: false, resume: null, listeners };
+    const feed: Feed = {
+      shard,
+      latest,
+      reads: 0,
+      lastRead: 0,
+      owner: undefined,
+      isDue: false,
+      resume: null,
+      listeners,
+    };
     this.#feeds.set(headKey(key), feed);
     void this.#follow(headKey(key), feed);
     return [feed, 1];

@@ -86,7 +86,15 @@ export interface Head {
 }
 
 type StoredLayout = readonly [version: number, deleted: StateLayout['deleted'], replaced: StateLayout['replaced']];
-type Fields = readonly [StoredLayout | null, Head['timers'], StoredResults, Head['purgeMs'], Head['mail'], Head['scheduled'], Notes];
+type Fields = readonly [
+  StoredLayout | null,
+  Head['timers'],
+  StoredResults,
+  Head['purgeMs'],
+  Head['mail'],
+  Head['scheduled'],
+  Notes,
+];
 
 /** The first byte says whether the actor exists, so a listing needs no more. */
 export const EXISTS_BYTES = 1;

@@ -105,7 +105,8 @@ export class ActorRecord {
   get isEmpty(): boolean {
     const { parked, repairs, expiresMs, sweepMs } = this.notes;
     const mail = this.#mail;
-    if (exists(this) || !this.results.isEmpty || (parked ?? repairs ?? expiresMs ?? sweepMs) !== undefined) return false;
+    if (exists(this) || !this.results.isEmpty || (parked ?? repairs ?? expiresMs ?? sweepMs) !== undefined)
+      return false;
     return mail === null || mail.inbox.count + mail.delayed.count + mail.tasks.count === 0;
   }
 
@@ -193,7 +194,8 @@ export class ActorRecord {
   toHead(): Head {
     const { state, layout, timers, purgeMs, scheduled, notes } = this;
     const own = this.#mail;
-    const mail = own && ([own.inbox.summary, own.delayed.summary, own.tasks.summary, own.serial, own.latestMs] as const);
+    const mail =
+      own && ([own.inbox.summary, own.delayed.summary, own.tasks.summary, own.serial, own.latestMs] as const);
     const results = this.results.toStored(this.#keeper.env);
     return { state, layout, timers, results, purgeMs, mail, scheduled, notes };
   }

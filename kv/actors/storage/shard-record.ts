@@ -20,7 +20,13 @@ export type Counts = [messages: number, tasks: number, parked: number, blocked: 
 /** The position of the latest message of a stream, and the system time at which it arrived. */
 export type Received = [position: string, atMs: number];
 
-type Stored = readonly [version: number, Counts, readonly QueueSummary[], readonly (readonly [string, Received])[], string[]];
+type Stored = readonly [
+  version: number,
+  Counts,
+  readonly QueueSummary[],
+  readonly (readonly [string, Received])[],
+  string[],
+];
 
 const LOADED_MAX = 64;
 

@@ -19,7 +19,8 @@ export async function removeDestroyedRows(actor: Receiver): Promise<void> {
   const { generation = 0 } = record.notes;
   const range = { from: storagePrefix(record.tag, 0), to: storagePrefix(record.tag, generation) };
   const remove = (rows: readonly Row[]): boolean => (rows.forEach(([key]) => record.rows.set(key, null)), true);
-  if ((await forEachPage(actor, range, 0, remove)) && generation === record.notes.generation) delete record.notes.sweepMs;
+  if ((await forEachPage(actor, range, 0, remove)) && generation === record.notes.generation)
+    delete record.notes.sweepMs;
   record.touch();
 }
 
@@ -92,7 +93,8 @@ async function keysOfWaitingMessages(record: ActorRecord, nowMs: number): Promis
   if (!record.hasMail) return keys;
   const { delayed, inbox } = record.mail;
   const addInbox = (): unknown => inbox.count > 0 && add(rangeOfPrefix(inbox.prefix), messageIn);
-  if (delayed.dueMs <= nowMs) await add({ from: delayed.prefix, to: delayed.keyOf(Math.ceil(nowMs) + 1, '') }, messageIn);
+  if (delayed.dueMs <= nowMs)
+    await add({ from: delayed.prefix, to: delayed.keyOf(Math.ceil(nowMs) + 1, '') }, messageIn);
   await addInbox();
   if (record.notes.parked !== undefined) await add(rangeOfPrefix(record.parkedKey('')), (row) => parkedIn(row).message);
   await addInbox();

@@ -22,7 +22,9 @@ export async function runTimers(actor: Receiver): Promise<void> {
   for (const timer of due.sort((a, b) => a.dueMs - b.dueMs)) {
     const inTurn = (run: typeof runTimer): Promise<unknown> =>
       turns.perform(() => quarantine.isOpen && record.timers.includes(timer) && run(actor, timer));
-    await (quarantine.suspects(timer, timer.dueMs) ? quarantine.run(timer, () => inTurn(runSuspect)) : inTurn(runTimer));
+    await (quarantine.suspects(timer, timer.dueMs)
+      ? quarantine.run(timer, () => inTurn(runSuspect))
+      : inTurn(runTimer));
     if (at.env.now() >= untilMs) break;
   }
 }
@@ -47,7 +49,8 @@ function onFailure({ at, record, definition }: Receiver, timer: ActorTimer, outc
   const { name, method, args, firstDueMs } = timer;
   const nowMs = Math.ceil(at.env.systemTime());
   const code = failureCodeOf(outcome);
-  if (code === 'state_too_new') return void change(record, timer, { dueMs: nextDeployCheckMs(firstDueMs, nowMs), starts: undefined });
+  if (code === 'state_too_new')
+    return void change(record, timer, { dueMs: nextDeployCheckMs(firstDueMs, nowMs), starts: undefined });
   const { attempts, starts } = attemptsAfter(timer.failures, outcome);
   // A timer that hangs has held up all calls for minutes, so a short pause would let few of them through.
   const isStuck = code === 'timeout';
@@ -55,13 +58,25 @@ function onFailure({ at, record, definition }: Receiver, timer: ActorTimer, outc
   const isParked = isStuck || attempts >= definition.attemptsMax || timer.parkedId !== undefined;
   const isSuspended = attempts >= definition.attemptsMax && isCrash(outcome);
   const fields = { call: labelOf(definition.type, record.key, method), timer: name, ...failureOf(outcome) };
-  const next = change(record, timer, { dueMs: nowMs + retryMs, failures: attempts, starts, isSuspended, parkedId: undefined });
+  const next = change(record, timer, {
+    dueMs: nowMs + retryMs,
+    failures: attempts,
+    starts,
+    isSuspended,
+    parkedId: undefined,
+  });
   if (!isSuspended) log(at, { code: 'actor_timer_failed', ...fields, retryMs });
   if (!isParked) return;
   const id = createHash('sha256').update(`${name}@${firstDueMs}`, 'utf16le').digest('hex').slice(0, 30);
   change(record, next, { parkedId: id });
-  park(record, { message: { id, method, args, sentMs: firstDueMs, attempts }, outcome, parkedMs: nowMs, isBlocking: false });
-  if (timer.parkedId === undefined || isSuspended) log(at, { code: 'actor_timer_parked', ...fields, id, attempts, isSuspended });
+  park(record, {
+    message: { id, method, args, sentMs: firstDueMs, attempts },
+    outcome,
+    parkedMs: nowMs,
+    isBlocking: false,
+  });
+  if (timer.parkedId === undefined || isSuspended)
+    log(at, { code: 'actor_timer_parked', ...fields, id, attempts, isSuspended });
 }
 
 function change(record: ActorRecord, timer: ActorTimer, fields: Partial<ActorTimer>): ActorTimer {

@@ -133,7 +133,8 @@ export class Members {
     const entries = queue.filter(({ lease }) => live.includes(lease));
     const before = this.#members;
     this.#members = new Map(entries.map(({ pid }) => [pid.key, before.get(pid.key) ?? this.#add(pid)]));
-    const isSame = before.size === entries.length && entries.every(({ pid, data }) => before.get(pid.key)?.version === data);
+    const isSame =
+      before.size === entries.length && entries.every(({ pid, data }) => before.get(pid.key)?.version === data);
     for (const { pid, data } of entries) (this.#members.get(pid.key) as Member).version = Number(data);
     if (isSame) return;
     for (const listener of this.listeners) listener();

@@ -51,7 +51,9 @@ export interface InspectedActor extends Address {
     readonly version: number;
     readonly etag: string;
   } | null;
-  readonly timers: readonly (Pick<ActorTimer, 'name' | 'method' | 'dueMs' | 'firstDueMs' | 'failures'> & { readonly args: unknown })[];
+  readonly timers: readonly (Pick<ActorTimer, 'name' | 'method' | 'dueMs' | 'firstDueMs' | 'failures'> & {
+    readonly args: unknown;
+  })[];
   readonly inbox: readonly InboxMessage[];
   /** Whether the inbox has more messages than those listed. */
   readonly hasMoreInbox: boolean;
@@ -126,7 +128,11 @@ export async function* listRows(
 }
 
 /** The newest events of an actor with their numbers, oldest first. */
-export async function latestEvents(at: Scheduler, address: Address, count: number): Promise<(readonly [number, unknown])[]> {
+export async function latestEvents(
+  at: Scheduler,
+  address: Address,
+  count: number,
+): Promise<(readonly [number, unknown])[]> {
   const [, , next = 0] = (await readHead(at, address))?.notes.events ?? [];
   const rows = await readEvents(at, address, Math.max(0, next - count), next);
   return rows.map(({ number, event }) => [number, decodeValue(event)]);
@@ -147,7 +153,9 @@ async function inboxOf(at: Scheduler, address: Address, head: Head | null): Prom
     const query = { range: rangeOfPrefix(letter + tagOf(address.key)), limit: INBOX_MAX + 1 };
     return head === null ? [] : (await listFirstRows(rowsOf(at, address).page, query)).map(([, row]) => row);
   };
-  const [parked, queued, tasks, delayed] = await Promise.all([PARKED, QUEUES.inbox, QUEUES.tasks, QUEUES.delayed].map(first));
+  const [parked, queued, tasks, delayed] = await Promise.all(
+    [PARKED, QUEUES.inbox, QUEUES.tasks, QUEUES.delayed].map(first),
+  );
   const [retrying, waiting] = [true, false].map((hasFailed) =>
     queued?.map(messageIn).filter(({ retryMs }) => (retryMs !== undefined) === hasFailed),
   );

@@ -49,7 +49,11 @@ const holdsObject = (state: string | null): boolean => hasFields(decodeValue(sta
 
 /** Resolves to false if the repair does not apply. Rejects with a `StoreError`. */
 export async function repairActor(at: Scheduler, address: Address, repair: OperatorRepair): Promise<boolean> {
-  if (repair.kind === 'replace' && !holdsObject(repair.state) && holdsObject((await readHead(at, address))?.state ?? null))
+  if (
+    repair.kind === 'replace' &&
+    !holdsObject(repair.state) &&
+    holdsObject((await readHead(at, address))?.state ?? null)
+  )
     throw adminError('state_not_object', {});
   for (; ; await pause(at.env, HOSTS_POLL_MS)) {
     const result = await ((await isHosted(at, address)) ? repairOnHost : repairOffline)(at, address, repair);
@@ -87,7 +91,11 @@ function repairOffline(at: Scheduler, { type, key }: Address, repair: OperatorRe
     // The message may still be in the mailbox.
     if (repair.kind === 'discard') {
       const mailboxes = new Mailboxes(registersAt(at), type);
-      await new Intake({ store, mailboxes, find: (one) => records.get(one), load, persist: (run) => run() }, shard, () => true).drain();
+      await new Intake(
+        { store, mailboxes, find: (one) => records.get(one), load, persist: (run) => run() },
+        shard,
+        () => true,
+      ).drain();
     }
     await load(key);
     const record = records.get(key) as ActorRecord;

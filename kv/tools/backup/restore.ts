@@ -56,8 +56,7 @@ export async function restoreBackup(backup: Backup, target: RestoreTarget): Prom
   let hasChildren = false;
   await forEachEntry(backup, async (entry) => {
     hasChildren ||= entry.parent !== null;
-    if (entry.parent === null)
-      count(isExpired(entry) ? 'expired' : await create(entry, null, signal));
+    if (entry.parent === null) count(isExpired(entry) ? 'expired' : await create(entry, null, signal));
   });
   if (hasChildren) await restoreChildren(backup, count, isExpired, signal);
   const version = versionOf(await readCell(marker.bucket, marker.key, signal));

@@ -30,12 +30,7 @@ export interface ArchivedStore {
 }
 
 /** Locks, leases and the cookie end with their store. */
-const OMITTED_PREFIXES = [
-  lockPrefix(),
-  LEASE_PREFIX,
-  prefixOf('$node'),
-  prefixOf('$sweep'),
-];
+const OMITTED_PREFIXES = [lockPrefix(), LEASE_PREFIX, prefixOf('$node'), prefixOf('$sweep')];
 
 /** Yields the entries of each page, together with the number of keys that the page had. */
 export async function* entriesOf(snapshot: Snapshot, bucket: string): AsyncGenerator<readonly [BackupEntry[], number]> {

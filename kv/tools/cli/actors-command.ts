@@ -86,7 +86,8 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     const [type, key] = command.args;
     async function* all(): AsyncGenerator<ParkedMessage & { readonly type: string }> {
       for (const one of type === undefined ? await listActorTypes(at) : [{ type }])
-        for await (const message of listParked(channelAt(at, one.type).committed, key)) yield { type: one.type, ...message };
+        for await (const message of listParked(channelAt(at, one.type).committed, key))
+          yield { type: one.type, ...message };
     }
     const count = await printEach(all(), command.limit, (message) => {
       const error = messageOf(message.error);

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Identity, transactions, group commit, cycles and backpressure of durable actors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

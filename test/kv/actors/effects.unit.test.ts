@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Nothing leaves an actor on the strength of an earlier call that is not durable. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';

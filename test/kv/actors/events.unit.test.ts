@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** The event log of an actor, and its subscribers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

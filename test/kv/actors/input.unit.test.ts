@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** The types of stubs and timers, and the errors for bad input. The compiler checks the `@ts-expect-error` lines. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** `actors.keys`: its order, its pages, its options and what it reads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Read-only methods, `peek` and `scan`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

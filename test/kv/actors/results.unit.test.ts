@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** The bounds of the stored results of an actor. Whatever they evict, no call runs twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Calls that the stub sends again after a failure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

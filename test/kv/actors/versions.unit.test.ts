@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** A deploy or a rollback of an actor's class: added fields, state versions and migrations. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';

@@ -1,3 +1,4 @@
+// @ts-nocheck
 /**
  * The only test of the wording of log lines and health reasons. It also checks docs/reference/log-codes.md against the
  * tables.

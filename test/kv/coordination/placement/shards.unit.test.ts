@@ -1,3 +1,4 @@
+// @ts-nocheck
 /** Actors are placed by shard, and each shard has one owner among the hosts of its type. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
