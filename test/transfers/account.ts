@@ -47,7 +47,7 @@ export interface Account extends Actor {
 export interface Surroundings {
   /** The simulation has its own copy of the library. */
   readonly library: Pick<typeof Library, 'Actor' | 'actors'>;
-  /** The size of the filler in each row, which makes the rows spill into pages. */
+  /** The size of the filler in each row. */
   readonly fillerBytes: number;
   random(): number;
   sleep(ms: number): Promise<void>;

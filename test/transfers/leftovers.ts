@@ -1,71 +1,116 @@
-// @ts-nocheck
-/** Finds the registers of the accounts that should have been deleted. It reads the store directly. */
+/** Finds the rows of the accounts that should have been deleted, or that disagree. It reads the store directly. */
+import { isDeepStrictEqual } from 'node:util';
+import { headIn, type Head } from '../../kv/actors/storage/head.ts';
 import {
-  MAIL,
-  pageKey,
-  PAGES,
-  pagesBetween,
-  parseWakeupKey,
-  rangeIn,
-  wakeupKey,
-  WAKEUPS,
-} from '../../kv/actors/addresses.ts';
-import type { Address } from '../../kv/actors/address.ts';
-import type { Serial } from '../../kv/actors/addresses.ts';
-import { actorIn, actorRange, type StoredActor } from '../../kv/actors/record.ts';
-import { pageIn } from '../../kv/actors/rows/pages.ts';
-import type { Subtree } from '../../kv/actors/rows/tree.ts';
-import { listRegisters, nameInKey, type RegisterState, type Registers } from '../../kv/backends/registers.ts';
-import { sortKeyOf, type KeyRange } from '../../kv/order.ts';
+  actorOfHead,
+  EVENTS,
+  HEADS,
+  IDEMPOTENCY_KEYS,
+  PARKED,
+  QUEUES,
+  schedulePrefix,
+  SHARDS,
+  STORAGE,
+  storagePrefix,
+  tagOf,
+} from '../../kv/actors/storage/row-keys.ts';
+import { ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
+import type { Registers } from '../../kv/backends/registers.ts';
+import { shardOfActor } from '../../kv/coordination/placement/choice.ts';
+import { ALL_KEYS } from '../../kv/order.ts';
+import { numberAt, sortable } from '../../kv/shards/bytes.ts';
+import type { CommittedRows } from '../../kv/shards/committed-rows.ts';
+import { Mailboxes } from '../../kv/shards/mailboxes.ts';
+import type { OwnedRows } from '../../kv/shards/owned-rows.ts';
+import { scanRows } from '../../kv/shards/pages.ts';
 import { ACCOUNT_TYPE } from './account.ts';
 
-type Listed = Map<string, Pick<RegisterState, 'bytes'>>;
-
 export interface Leftovers {
-  /** The unfinished messages, and the pages and overdue wake-ups that no head names or is going to sweep. */
+  /** The unfinished messages, the rows that no head accounts for, and the summaries that differ from their rows. */
   readonly garbage: readonly string[];
+  /** Also every row of an actor. Only the rows of the shards stay. */
   readonly all: readonly string[];
 }
 
 /** The listings are not a snapshot, so a busy account may seem to have garbage. Rejects with a `StoreError`. */
-export async function findLeftovers(registers: Pick<Registers, 'page'>, nowMs: number): Promise<Leftovers> {
-  const list = async (range: KeyRange): Promise<Listed> => {
-    const listed: Listed = new Map();
-    for await (const register of listRegisters(registers, range)) listed.set(register.key, register);
-    return listed;
-  };
-  const listSpace = (space: string): Promise<Listed> => list(rangeIn(space, ACCOUNT_TYPE));
-  const describe = (what: string, listed: Listed): string[] =>
-    Array.from(listed.keys(), (key) => `the ${what} ${JSON.stringify(nameInKey(key))} is left`);
-  const [mail, heads] = [await listSpace(MAIL), await list(actorRange(ACCOUNT_TYPE))];
-  const [pages, wakeups] = [await listSpace(PAGES), await listSpace(WAKEUPS)];
-  const describeRest = (): string[] => [
-    ...describe('mail', mail),
-    ...describe('page', pages),
-    ...describe('wake-up', wakeups),
-  ];
-  const all = [...describe('head', heads), ...describeRest()];
+export async function findLeftovers(registers: Registers, committed: CommittedRows): Promise<Leftovers> {
+  const shards = await new Mailboxes(registers, ACCOUNT_TYPE).shardsWithEntries();
+  const mail = shards.map((shard) => `the mailbox of shard ${shard} has an entry`);
+  const rows = new Map<string, string>();
+  for await (const [key, value] of scanRows((query) => committed.page(null, query), ALL_KEYS)) rows.set(key, value);
+  const garbage = [...mail, ...checkRows(rows)];
+  return { garbage, all: [...garbage, ...[...rows.keys()].filter((key) => !key.startsWith(SHARDS)).map(describeRow)] };
+}
 
-  const held: string[] = [];
-  const keepTree = (address: Address, [id, height]: Subtree): void => {
-    const page = pages.get(pageKey(address, id));
-    pages.delete(pageKey(address, id));
-    if (page === undefined || height === 0) return;
-    for (const child of pageIn(page.bytes as string)[1]) keepTree(address, [child as Serial, height - 1]);
-  };
-  for (const [key, head] of heads) {
-    const address = { type: ACCOUNT_TYPE, key: nameInKey(key) as string };
-    const { rows, ledger, notes } = actorIn(head) as StoredActor;
-    if ((notes?.delayedMs ?? notes?.retryMs ?? notes?.tasks ?? notes?.parked) !== undefined)
-      held.push(`${address.key} still holds a message`);
-    for (const root of [rows?.[0], ledger?.[0]]) if (root != null) keepTree(address, root);
-    for (const [after, epoch] of notes?.unswept ?? []) {
-      const { from, to } = pagesBetween(address, after ?? undefined, epoch);
-      for (const page of pages.keys()) if (sortKeyOf(page) >= from && sortKeyOf(page) < to) pages.delete(page);
-    }
-    if (notes?.wakeup !== undefined) wakeups.delete(wakeupKey(address, notes.wakeup));
+/** Describes the garbage among all rows of a type. */
+export function checkRows(rows: ReadonlyMap<string, string>): string[] {
+  const audit = new Audit(rows);
+  for (const key of audit.take(HEADS)) audit.checkActor(actorOfHead(key), headIn(rows.get(key) as string) as Head);
+  for (const key of audit.take(SHARDS)) audit.checkShard(numberAt(key, SHARDS.length), rows.get(key));
+  for (const shard of [...audit.shards.keys()]) audit.checkShard(shard, undefined);
+  return [...audit.found, ...[...audit.rest].map(describeRow)];
+}
+
+const describeRow = (key: string): string => `the row ${JSON.stringify(key)} is left`;
+
+class Audit {
+  readonly found: string[] = [];
+  /** The keys that nothing has accounted for yet. */
+  readonly rest: Set<string>;
+  /** What the heads say about each shard: its counts, and the times in each of its schedules. */
+  readonly shards = new Map<number, { readonly counts: Counts; readonly times: number[][] }>();
+
+  constructor(rows: ReadonlyMap<string, string>) {
+    this.rest = new Set(rows.keys());
   }
-  // A wake-up whose commit has failed is deleted when it is due.
-  for (const key of wakeups.keys()) if (parseWakeupKey(key).dueMs > nowMs) wakeups.delete(key);
-  return { garbage: [...held, ...describeRest()], all };
+
+  take(prefix: string): string[] {
+    return [...this.rest].filter((key) => key.startsWith(prefix) && this.rest.delete(key));
+  }
+
+  checkActor(key: string, { mail, notes, scheduled }: Head): void {
+    const [tag, shard] = [tagOf(key), shardOfActor(key)];
+    const { parked = 0, events: [, first, next] = ['', 0, 0], blockedBy, overdueId } = notes;
+    const [inbox = 0, delayed = 0, tasks = 0] = mail === null ? [] : [mail[0][0], mail[1][0], mail[2][0]];
+    const expected = { [QUEUES.inbox]: inbox, [QUEUES.delayed]: delayed, [QUEUES.tasks]: tasks, [PARKED]: parked };
+    for (const [kind, count] of Object.entries({ ...expected, [EVENTS]: next - first }))
+      this.#compare(`the number of rows '${kind}' of ${key}`, this.take(kind + tag).length, count);
+    if (inbox + delayed + tasks + parked > 0) this.found.push(`${key} still holds a message`);
+    if (notes.expiresMs !== undefined) this.take(IDEMPOTENCY_KEYS + tag);
+    if (notes.rowWrites !== undefined) this.take(storagePrefix(tag, notes.generation ?? 0));
+    if (notes.sweepMs !== undefined) this.take(STORAGE + tag);
+
+    const sums = this.#sumsOf(shard);
+    const counts = [inbox, tasks, Number(parked > 0), Number((blockedBy ?? overdueId) !== undefined)];
+    for (const [i, count] of counts.entries()) (sums.counts[i] as number) += count;
+    for (const [schedule, dueMs] of scheduled.entries()) {
+      if (dueMs === null) continue;
+      sums.times[schedule]?.push(dueMs);
+      if (!this.rest.delete(schedulePrefix(schedule, shard) + sortable(dueMs) + tag))
+        this.found.push(`${key} is missing from schedule ${schedule}`);
+    }
+  }
+
+  checkShard(shard: number, row: string | undefined): void {
+    const { counts, schedules, taken } = new ShardRecord({} as OwnedRows, shard, row);
+    const sums = this.#sumsOf(shard);
+    this.shards.delete(shard);
+    this.#compare(`the counts of shard ${shard}`, counts, sums.counts);
+    this.#compare(`the taken entries of shard ${shard}`, [...taken], []);
+    for (const [i, { count, dueMs }] of schedules.entries()) {
+      const times = sums.times[i] as number[];
+      this.#compare(`the size of schedule ${i} of shard ${shard}`, count, times.length);
+      if (dueMs > Math.min(...times)) this.found.push(`schedule ${i} of shard ${shard} begins after its first row`);
+    }
+  }
+
+  #sumsOf(shard: number): { readonly counts: Counts; readonly times: number[][] } {
+    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: [[], [], [], []] };
+    this.shards.set(shard, sums);
+    return sums;
+  }
+
+  #compare(what: string, actual: unknown, expected: unknown): void {
+    if (!isDeepStrictEqual(actual, expected)) this.found.push(`${what}: ${String(actual)}, not ${String(expected)}`);
+  }
 }

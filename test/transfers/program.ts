@@ -5,10 +5,11 @@
 import { randomInt } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { channelAt } from '../../kv/actors/routing/channel.ts';
 import { registersAt } from '../../kv/coordination/registers.ts';
 import * as library from '../../kv/index.ts';
 import { Random } from '../../kv/tools/testing/random.ts';
-import { hostAccounts, type Statement } from './account.ts';
+import { ACCOUNT_TYPE, hostAccounts, type Statement } from './account.ts';
 import type { Bank } from './books.ts';
 import { findLeftovers } from './leftovers.ts';
 import { appendNote, readNotes } from './note-file.ts';
@@ -31,7 +32,6 @@ export interface Audit {
 
 const CUSTOMERS = 3;
 const PAUSE_MS_MAX = 200;
-/** Every fourth entry or so makes the rows spill. */
 const FILLER_BYTES = 1200;
 
 const { bank, host, notes, options, routes } = JSON.parse(process.argv[2] ?? '') as Settings;
@@ -64,9 +64,10 @@ const working = [
 ];
 
 for await (const word of createInterface(process.stdin)) {
+  const at = quorate.node.scheduler;
   isOpen = false;
   await Promise.all(working);
-  const { garbage } = await findLeftovers(registersAt(quorate.node.scheduler), Date.now());
+  const { garbage } = await findLeftovers(registersAt(at), channelAt(at, ACCOUNT_TYPE).committed);
   const statements = await Promise.all(bank.keys.map((key) => accounts.get(key).statement()));
   console.log(word, JSON.stringify({ statements, garbage } satisfies Audit));
 }

@@ -16,7 +16,7 @@ interface Instance {
   readonly watched: Ids[];
 }
 
-/** A wake-up that no host knows is found by the next listing, which takes up to a minute. */
+/** A timer that has failed several times waits longer and longer. */
 const TIMERS_MS = 90_000;
 
 export class ActorWorkload {

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
+import type * as ChannelModule from '../../../kv/actors/routing/channel.ts';
 import type * as LocalModule from '../../../kv/bucket/context.ts';
 import type * as ChangeLoopModule from '../../../kv/backends/change-loop.ts';
 import type * as RegistersModule from '../../../kv/backends/registers.ts';
@@ -50,6 +51,7 @@ export type System = Pick<
   | 'Paxtor'
   | 'DEFAULT_BUCKET'
 > &
+  Pick<typeof ChannelModule, 'channelAt'> &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof RedisModule, 'openRedis'> &
   Pick<typeof RegistersModule, 'KEEP'> &
@@ -74,6 +76,7 @@ export interface ModuleReplacement {
 
 const MODULES = [
   'kv/index',
+  'kv/actors/routing/channel',
   'kv/bucket/context',
   'kv/backends/change-loop',
   'kv/backends/registers',

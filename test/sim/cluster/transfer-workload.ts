@@ -1,7 +1,7 @@
 /** Hosts bank accounts on every node, moves money among them by messages, and checks the books (test/transfers). */
 import type { Actors, Quorate } from '../../../kv/index.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
-import { hostAccounts, type Account } from '../../transfers/account.ts';
+import { ACCOUNT_TYPE, hostAccounts, type Account } from '../../transfers/account.ts';
 import { checkBooks } from '../../transfers/books.ts';
 import { findLeftovers, type Leftovers } from '../../transfers/leftovers.ts';
 import { Teller, type Note } from '../../transfers/teller.ts';
@@ -106,8 +106,9 @@ export class TransferWorkload {
     await until(() => found);
   }
 
-  #findLeftovers({ quorate, life }: Instance): Promise<Leftovers> {
-    return findLeftovers(this.#world.system.registersAt(quorate.node.scheduler), life.env.systemTime());
+  #findLeftovers({ quorate }: Instance): Promise<Leftovers> {
+    const [{ system }, at] = [this.#world, quorate.node.scheduler];
+    return findLeftovers(system.registersAt(at), system.channelAt(at, ACCOUNT_TYPE).committed);
   }
 
   #instanceAt({ life }: Site): Instance | null {
