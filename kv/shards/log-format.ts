@@ -105,13 +105,19 @@ export class LogRegisters {
   }
 
   /**
-   * Reads the unapplied rows without disturbing the owner. The header is read after the slots, so an entry that the
-   * listing has missed because its slot was emptied is below `from`.
+   * Reads the unapplied rows without disturbing the owner. The header must have the same `from` before and after the
+   * listing. With only the first read, a slot that is emptied or used again looks like the end of the log. With only
+   * the second:
+   *
+   * 1. Entry n changes a row, and the listing ends with it.
+   * 2. Entry n + 1 changes the row again, so the header passes entry n although the row has not been written.
+   * 3. The reader skips entry n, and takes an older value from the row's register.
    */
   async readUnapplied(): Promise<Map<string, string | null>> {
-    for (;;) {
-      const slots = await this.listSlots();
-      const { from } = headerIn(await this.#table.registers.read(this.header));
+    const readFrom = async (): Promise<number> => headerIn(await this.#table.registers.read(this.header)).from;
+    for (let from = await readFrom(); ;) {
+      const [before, slots] = [from, await this.listSlots()];
+      if ((from = await readFrom()) !== before) continue;
       const changes = await this.readChanges(from, endOfLog(slots, from));
       if (changes !== null) return changes;
     }
