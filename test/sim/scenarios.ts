@@ -4,6 +4,7 @@ import { WALK_SCENARIO } from './directed/scenario.ts';
 import { EXHAUSTIVE_COMMAND } from './exhaustive/main.ts';
 import { POSTGRES_SCENARIOS } from './postgres/scenarios.ts';
 import { REDIS_SCENARIOS } from './redis/scenarios.ts';
+import { SHARD_SCENARIOS } from './shards/scenarios.ts';
 import type { Command, Scenario } from './scenario.ts';
 
 export const SCENARIOS: readonly Scenario[] = [
@@ -11,6 +12,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...CLUSTER_SCENARIOS,
   ...POSTGRES_SCENARIOS,
   ...REDIS_SCENARIOS,
+  ...SHARD_SCENARIOS,
 ];
 
 export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND];

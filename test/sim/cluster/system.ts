@@ -18,6 +18,9 @@ import type * as PostgresModule from '../../../kv/backends/postgres/postgres.ts'
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/coordination/lock-server/messages.ts';
 import type * as ThreadRegistersModule from '../../../kv/coordination/registers.ts';
+import type * as CommittedModule from '../../../kv/shards/committed-rows.ts';
+import type * as MapModule from '../../../kv/shards/shard-map.ts';
+import type * as OwnerModule from '../../../kv/shards/shard-owner.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
 import type * as InternalModule from '../../../runtime/internal.ts';
@@ -64,6 +67,9 @@ export type System = Pick<
   Pick<typeof SupervisorsModule, 'GenServer' | 'Supervisor' | 'Next' | 'CallError' | 'StartError'> &
   Pick<typeof InternalModule, 'innerOf'> &
   Pick<typeof ThreadRegistersModule, 'registersAt'> &
+  Pick<typeof CommittedModule, 'CommittedRows'> &
+  Pick<typeof MapModule, 'FollowedMap'> &
+  Pick<typeof OwnerModule, 'ShardOwner'> &
   Pick<typeof ReplicaModule, 'storageAt'> &
   Pick<typeof ExitModule, 'Exit'>;
 
@@ -86,6 +92,9 @@ const MODULES = [
   'kv/bucket/wire',
   'kv/coordination/lock-server/messages',
   'kv/coordination/registers',
+  'kv/shards/committed-rows',
+  'kv/shards/shard-map',
+  'kv/shards/shard-owner',
   'kv/storage/replica',
   'runtime/internal',
   'runtime/term/exit-reason',
