@@ -148,19 +148,23 @@ function actorFamilies(types: Metrics['actors']): Family[] {
     'gauge',
     'Number of actors that wait to be woken for a timer that is due',
   );
-  const backlogged = new Family('actors_backlogged', 'gauge', 'Number of actors of this node with unread messages');
-  const oldest = new Family('actor_message_age_seconds', 'gauge', 'Age of the oldest unread message on this node');
+  const backlogged = new Family('actors_backlogged', 'gauge', 'Number of actors of this node with waiting messages');
+ const messages = new Family('actor_messages_waiting', 'gauge', 'Number of messages that wait on this node');
+ const tasks = new Family('actor_tasks_waiting', 'gauge', 'Number of unfinished tasks on this node');
+  const oldest = new Family('actor_message_age_seconds', 'gauge', 'Age of the oldest waiting message on this node');
   const parked = new Family('actors_parked', 'gauge', 'Number of actors with parked messages, on all nodes');
   const blocked = new Family('actors_blocked', 'gauge', 'Number of actors whose messages wait for a parked one');
   for (const { type, ...own } of types) {
     active.add(own.activeActors, { type });
     overdue.add(own.overdueActors, { type });
     backlogged.add(own.backloggedActors, { type });
+    messages.add(own.waitingMessages, { type });
+    tasks.add(own.waitingTasks, { type });
     oldest.add(own.oldestMessageMs / 1000, { type });
     parked.add(own.parkedActors, { type });
     blocked.add(own.blockedActors, { type });
   }
-  return [active, overdue, backlogged, oldest, parked, blocked];
+  return [active, overdue, backlogged, messages, tasks, oldest, parked, blocked];
 }
 
 function runFamilies(runs: Metrics['runs']): Family[] {

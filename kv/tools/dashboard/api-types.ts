@@ -44,7 +44,7 @@ export interface Departure {
 export interface ActorTypeReport {
   readonly type: string;
   readonly activeActors: number;
-  readonly backloggedActors: number;
+  readonly waitingMessages: number;
   readonly oldestMessageMs: number;
   /** This number covers all nodes. */
   readonly parkedActors: number;
@@ -260,7 +260,7 @@ export interface ListedActor {
   readonly type: string;
   readonly id: string;
   readonly key: string;
-  /** Null while the actor is not active. */
+  /** The node that has its shard, whether or not the actor is in memory. Null while no node has it. */
   readonly node: string | null;
   /** The beginning of the committed state, or null if it is the initial one. */
   readonly state: string | null;

@@ -110,14 +110,14 @@ function nodeReport(metrics: Metrics, { reasons, ...moment }: ReportContext): No
 }
 
 function actorTypeReports({ actors, runs }: Metrics): ActorTypeReport[] {
-  return actors.map(({ type, activeActors, backloggedActors, oldestMessageMs, parkedActors }) => {
+  return actors.map(({ type, activeActors, waitingMessages, oldestMessageMs, parkedActors }) => {
     const own = runs.filter(({ kind, name }) => kind !== 'cron' && name === type);
     const sum = (outcome: string): number =>
       own.reduce((all, one) => all + (one.outcome === outcome ? one.count : 0), 0);
     return {
       type,
       activeActors,
-      backloggedActors,
+      waitingMessages,
       oldestMessageMs,
       parkedActors,
       done: sum('done'),

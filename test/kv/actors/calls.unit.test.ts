@@ -1,4 +1,3 @@
-// @ts-nocheck
 /** Identity, transactions, group commit, cycles and backpressure of durable actors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -6,7 +5,8 @@ import { Actor, actors, type ActorStub } from '../../../kv/index.ts';
 import { Exit, isDown } from '../../../runtime/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { never, recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, keysUpTo, labels, readHeadRow, recordRun, runs, simulateActors, TYPE } from './kit.ts';
+import { Counter, keysUpTo, labels, onOneNode, recordRun, runs, simulateActors, TYPE } from './kit.ts';
+import { countWrites } from './registers.ts';
 
 test('first calls from all nodes share one activation per type and key', () => {
   class Named extends Counter {
@@ -94,16 +94,14 @@ test('calls run one at a time, also across awaits', () =>
     assert.deepEqual((await Promise.all(calls)).sort(), [1, 2, 3, 4, 5, 6]);
   }));
 
-test('a call that changes nothing writes nothing', () =>
-  simulateActors(Counter, {}, async ({ on, byRole }) => {
-    const [, other] = await byRole();
-    await on(other).add();
-    const before = await readHeadRow(other);
-    await on(other).read();
-    await on(other).add(0);
-    assert.deepEqual(await readHeadRow(other), before);
-    await on(other).add();
-    assert.notEqual((await readHeadRow(other)).version, before.version);
+test('a call that changes nothing writes nothing', (t) =>
+  onOneNode(Counter, {}, async (subjects) => {
+    await subjects.get('a').add();
+    const writes = countWrites(t);
+    await Promise.all([subjects.get('a').read(), subjects.get('a').add(0), subjects.get('new').read()]);
+    assert.equal(writes(), 0);
+    await subjects.get('a').add();
+    assert.equal(writes(), 1);
   }));
 
 test('a partitioned owner answers no read after another node has taken over', () =>

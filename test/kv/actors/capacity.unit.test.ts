@@ -10,21 +10,24 @@ test('a stall opens the reserve, and what does not fit into it is refused', () =
   // The limit is 10 MB, and the reserve ends at 18 MB. Each actor counts as 4 MB.
   const capacity = new Capacity({ setTimer } as Env, 40e6);
   const events: string[] = [];
-  const claiming: Resident[] = [];
-  const finishClaims = (): void => {
-    for (let actor; (actor = claiming.shift()) !== undefined;) capacity.onUsed(actor, 0, 2e6);
+  const loading: Resident[] = [];
+  const finishLoads = (): void => {
+    for (let actor; (actor = loading.shift()) !== undefined;) {
+capacity.onLoaded(actor, actor);
+capacity.onUsed(actor, 0, 2e6);
+}
   };
   const call = (name: string, isNested = false): void => {
     const actor = { isPinned: false, retire: () => undefined };
-    const activate = (): Resident => (events.push(name), claiming.push(actor), actor);
+    const activate = (): Resident => (events.push(name), loading.push(actor), actor);
     capacity.admit({ activate, refuse: () => events.push(`not ${name}`) }, isNested);
-    finishClaims();
+    finishLoads();
   };
   for (const name of 'abcde') call(name);
   call('nested', true);
   assert.deepEqual(events, ['a', 'b', 'c', 'nested']);
   for (const fire of timers) fire();
-  finishClaims();
+  finishLoads();
   assert.deepEqual(events.slice(4), ['d', 'not e']);
 });
 
@@ -38,6 +41,7 @@ test('an actor with a running task is passed over by evictions until the task ha
     };
     const actor = { isPinned, retire };
     capacity.admit({ activate: () => actor, refuse: () => assert.fail(name) }, false);
+ capacity.onLoaded(actor, actor);
     capacity.onUsed(actor, 0, 2e6);
     return actor;
   };

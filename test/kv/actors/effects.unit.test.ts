@@ -1,15 +1,13 @@
-// @ts-nocheck
 /** Nothing leaves an actor on the strength of an earlier call that is not durable. */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
-import { actorIn, actorKey } from '../../../kv/actors/record.ts';
-import { registersAt } from '../../../kv/coordination/registers.ts';
+import { test } from 'node:test';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
 import { Actor, actors, kv, withLock, type Actors } from '../../../kv/index.ts';
-import { decodeValue } from '../../../kv/key.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
-import { Exit } from '../../../runtime/index.ts';
+import { Exit, type Pid } from '../../../runtime/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { Counter, labels, recordRun, simulateActors, TYPE } from './kit.ts';
+import { holdCommits } from './registers.ts';
 
 let ledgers: Actors<Counter>;
 const ignore = (): undefined => undefined;
@@ -82,34 +80,16 @@ for (const way of WAYS)
         await order.pay(false);
         await order[way]();
         await sleep(1000);
-        const release = holdBackWrites(t);
+        const commits = holdCommits(t);
         const calls = [order.pay(true), order[way]()];
         await sleep(2000);
         assert.deepEqual(labels(), []);
-        const stored = await registersAt(currentScheduler()).read(actorKey(TYPE, 'a'));
-        assert.notDeepEqual(decodeValue(actorIn(stored)?.state), { isPaid: true });
-        release();
+        assert.equal(commits.release(), 1);
         await Promise.all(calls);
         await sleep(1000);
         assert.equal(labels().length, 1);
       }),
     ));
-
-/** Delays the writes of the actor `a`, and of nothing else. Returns the function that lets them continue. */
-function holdBackWrites(t: TestContext): () => void {
-  const registers = registersAt(currentScheduler());
-  const swap = registers.swap.bind(registers);
-  const held: (() => void)[] = [];
-  const mock = t.mock.method(registers, 'swap', async (...args: Parameters<typeof swap>) => {
-    if (args[0] === actorKey(TYPE, 'a')) await new Promise<void>((resolve) => held.push(resolve));
-    return swap(...args);
-  });
-  return () => {
-    mock.mock.restore();
-    assert.ok(held.length > 0);
-    for (const resume of held) resume();
-  };
-}
 
 test('a call that waits at the gate is never sent if the write before it fails', (t) =>
   simulateActors(Order, { nodes: 1 }, ({ cluster, subjects }) =>
@@ -118,10 +98,11 @@ test('a call that waits at the gate is never sent if the write before it fails',
       ledgers = actors('ledger', Counter);
       await order.pay(false);
       await order.byActorCall();
-      const pid = await subjects.pid('a');
-      holdBackWrites(t);
+      const [host] = channelAt(currentScheduler(), TYPE).router.members.all;
+      const commits = holdCommits(t);
       await Promise.allSettled([order.pay(true), order.byActorCall()]);
-      self.exit(pid, Exit.kill);
+      assert.equal(commits.drop(), 1);
+      self.exit(host?.pid as Pid, Exit.kill);
       await sleep(2000);
       assert.equal(await ledgers.get('ledger').read(), 0);
     }),

@@ -1,11 +1,11 @@
-// @ts-nocheck
 /** The event log of an actor, and its subscribers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorKey } from '../../../kv/actors/record.ts';
 import type { ActorEvent, ActorEventsOptions } from '../../../kv/index.ts';
+import { ROWS } from '../../../kv/shards/stored-rows.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
+import { keysUpTo, onOneNode, simulateActors, simulated } from './kit.ts';
+import { APPLIED_MS, registersIn } from './registers.ts';
 import { Table } from './table.ts';
 
 async function take(count: number, options: ActorEventsOptions = {}): Promise<ActorEvent[]> {
@@ -125,12 +125,13 @@ test('a cursor of an event that the store has lost is refused, also when its num
   onOneNode(Table, { idleMs: 500 }, async (subjects, { registers }) => {
     await subjects.get('a').publish(['kept']);
     const { cursor: kept } = await subjects.snapshot('a');
-    await sleep(1000);
-    const backup = await registers.read(actorKey(TYPE, 'a'));
+    await sleep(APPLIED_MS);
+    const backup = await registersIn(ROWS);
     await subjects.get('a').publish(['lost 1', 'lost 2']);
     const { cursor: lost } = await subjects.snapshot('a');
-    await sleep(1000);
-    await registers.change(actorKey(TYPE, 'a'), () => backup.bytes);
+    await sleep(APPLIED_MS);
+    for (const { key } of await registersIn(ROWS))
+ await registers.change(key, () => backup.find((one) => one.key === key)?.bytes ?? null);
     for (const event of ['new 1', 'new 2', 'new 3']) {
       await subjects.get('a').publish([event]);
       await assert.rejects(take(1, { after: lost }), { code: 'cursor_too_old' });

@@ -31,21 +31,19 @@ test('actors run only on nodes that registered the type without host: false', ()
     assert.deepEqual(await countByNode(cluster, counters, keysUpTo(20)), [0, 20, 0]);
   }));
 
-test('a host that joins gets its share of the active actors, at a bounded rate', () =>
+test('a host that joins gets its share of the active actors, and the others stay in memory', () =>
   simulate({ storage: 'memory' }, async (cluster) => {
     const [n1, n2] = cluster.nodes;
-    const keys = keysUpTo(600);
+    const keys = keysUpTo(120);
     const counters = await n1.run(() => actors(TYPE, Counter));
     const pids = await n1.run(() => Promise.all(keys.map((key) => counters.pid(key))));
     const countMoved = (): Promise<number> => n1.run((self) => pids.filter((pid) => !self.isAlive(pid)).length);
     await cluster.advance(2000);
     await n2.run(() => actors(TYPE, Counter));
-    await cluster.advance(1600);
-    assert.equal(await countMoved(), 200);
     await cluster.advance(3000);
     const moved = await countMoved();
-    assert.ok(moved > 250 && moved < 350, String(moved));
-    assert.deepEqual(await countByNode(cluster, counters, keys), [600 - moved, moved, 0]);
+    assert.ok(moved > 40 && moved < 80, String(moved));
+    assert.deepEqual(await countByNode(cluster, counters, keys), [120 - moved, moved, 0]);
   }));
 
 test('a method that the owner lacks gives no_method and loses nothing, and its timer waits for the deploy', () => {

@@ -1,8 +1,7 @@
-// @ts-nocheck
 /** The types of stubs and timers, and the errors for bad input. The compiler checks the `@ts-expect-error` lines. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Caller } from '../../../kv/actors/calls/caller.ts';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
 import { Actor, actors, type ActorClass, type Actors, type ActorState, type ActorStub } from '../../../kv/index.ts';
 import { unwrapChecked, encodeValue } from '../../../kv/key.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
@@ -114,7 +113,7 @@ test('a remote caller cannot reach the constructor, the helpers, the hook or the
     const targets = ['constructor', 'destroy', 'after', 'onActivate', 'state', 'key', 'toString', '__proto__'];
     await n2.run(() => actors(TYPE, Order).get('a').add());
     await n1.run(async (self) => {
-      const caller = new Caller(innerOf(self).scheduler, TYPE);
+      const { caller } = channelAt(innerOf(self).scheduler, TYPE);
       const args = unwrapChecked('test', encodeValue([]));
       for (const method of targets)
         await assert.rejects(caller.call({ key: 'a', method, args }, 1000), { code: 'no_method' });

@@ -1,21 +1,15 @@
-// @ts-nocheck
 /** `actors.keys`: its order, its pages, its options and what it reads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorKey, encodeActor, type StoredActor } from '../../../kv/actors/record.ts';
-import { bytesOf } from '../../../kv/backends/registers.ts';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
-import { registersAt } from '../../../kv/coordination/registers.ts';
 import { actors, type ActorKeysOptions } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { Counter, keysUpTo, onOneNode, simulateActors, TYPE } from './kit.ts';
+import { Counter, Journal, keysUpTo, onOneNode, simulateActors, simulated, TYPE } from './kit.ts';
+import { APPLIED_MS } from './registers.ts';
 
-const EMPTY: StoredActor = { owner: null, state: null, timers: [], results: [[], 0, [], 0], purgeMs: null };
-const CHANGED: StoredActor = { ...EMPTY, state: bytesOf({ count: 1 }) };
-
-/** Stores records without activating their actors. */
-async function store(keys: readonly string[], bytes: string): Promise<void> {
-  await Promise.all(keys.map((key) => registersAt(currentScheduler()).swap(actorKey(TYPE, key), 0, bytes)));
+async function store(keys: readonly string[]): Promise<void> {
+  await Promise.all(keys.map((key) => simulated<Counter>().get(key).add()));
 }
 
 async function collect(keys: AsyncIterable<string>): Promise<string[]> {
@@ -47,51 +41,49 @@ test('keys that agree in more bytes than are ordered are each listed once', () =
   onOneNode(Counter, {}, async (subjects) => {
     const stem = 'é'.repeat(1000);
     const keys = ['a1', 'a2', 'a3', 'b'].map((end) => stem + end);
-    await store(keys, encodeActor(CHANGED));
+    await store(keys);
+    await sleep(APPLIED_MS);
     const paged: string[] = [];
     while (paged.length < keys.length + 1) {
       const [next] = await subjects.keys({ prefix: `${stem}a`, after: paged.at(-1), limit: 1 });
       if (next === undefined) break;
       paged.push(next);
     }
-    assert.deepEqual(paged.sort(), keys.slice(0, 3));
+    assert.deepEqual(paged, keys.slice(0, 3));
   }));
 
 test('an iteration requests one page at a time', (t) =>
-  onOneNode(Counter, {}, async (subjects, { registers }) => {
+  onOneNode(Counter, {}, async (subjects) => {
     const keys = keysUpTo(600).sort();
-    await store(keys, encodeActor(CHANGED));
-    const { mock } = t.mock.method(registers, 'page');
+    await store(keys);
+    const { mock } = t.mock.method(channelAt(currentScheduler(), TYPE).committed, 'page');
     const listed = [];
     for await (const key of subjects.keys()) assert.equal(mock.callCount(), Math.ceil(listed.push(key) / 500));
     assert.deepEqual(listed, keys);
   }));
 
 test('a listing with a small limit skips the records of many destroyed actors in a few pages', (t) =>
-  onOneNode(Counter, {}, async (subjects, { registers }) => {
-    await store(keysUpTo(60), encodeActor(EMPTY));
-    await store(['x', 'y'], encodeActor(CHANGED));
-    const { mock } = t.mock.method(registers, 'page');
+  onOneNode(Counter, {}, async (subjects) => {
+    await store(keysUpTo(60));
+    await Promise.all(keysUpTo(60).map((key) => subjects.get(key).remove()));
+    await store(['x', 'y']);
+    const { mock } = t.mock.method(channelAt(currentScheduler(), TYPE).committed, 'page');
     assert.deepEqual(await subjects.keys({ limit: 1 }), ['x']);
     assert.equal(mock.callCount(), 6);
   }));
 
-test('a listing reads no state, except that of a record in format 1', (t) =>
-  simulateActors(Counter, {}, ({ cluster, subjects }) =>
-    cluster.nodes[0].run(async () => {
-      await store(['new'], encodeActor(CHANGED));
-      await store(['new and destroyed'], encodeActor(EMPTY));
-      await store(['old'], bytesOf(CHANGED));
-      await store(['old and destroyed'], bytesOf(EMPTY));
-      await sleep(1000);
-      const { mock } = t.mock.method(registersAt(currentScheduler()), 'read');
-      assert.deepEqual(await subjects.keys(), ['new', 'old']);
-      const read = mock.calls.map(({ arguments: [key] }) => key).filter((key) => key.includes('$actor'));
-      assert.deepEqual(read, [actorKey(TYPE, 'old'), actorKey(TYPE, 'old and destroyed')]);
-      assert.equal(await subjects.get('old').add(), 2);
-      assert.deepEqual(await subjects.keys(), ['new', 'old']);
-    }),
-  ));
+test('a listing reads no state', (t) =>
+  onOneNode(Journal, {}, async (subjects, { registers }) => {
+    await subjects.get('a').note('x'.repeat(10_000));
+    await sleep(APPLIED_MS);
+    const { mock } = t.mock.method(registers, 'page');
+    const countBytesRead = async (): Promise<number> =>
+      JSON.stringify(await Promise.all(mock.calls.flatMap(({ result }) => result ?? []))).length;
+    assert.deepEqual(await subjects.keys(), ['a']);
+    assert.ok((await countBytesRead()) < 1000);
+    await subjects.scan();
+    assert.ok((await countBytesRead()) > 10_000);
+  }));
 
 test('the result can be used as a promise of all keys', () =>
   onOneNode(Counter, {}, async (subjects) => {
@@ -132,7 +124,7 @@ test('a listing ends when its signal aborts, and fails without a quorum', () =>
   simulateActors(Counter, {}, async ({ cluster, subjects }) => {
     const [n1] = cluster.nodes;
     await n1.run(async () => {
-      await store(['a', 'b'], encodeActor(CHANGED));
+      await store(['a', 'b']);
       const abort = new AbortController();
       const keys = subjects.keys({ signal: abort.signal })[Symbol.asyncIterator]();
       assert.equal((await keys.next()).value, 'a');

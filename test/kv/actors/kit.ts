@@ -1,8 +1,7 @@
 /** Fixtures and helpers for the tests of durable actors. */
 import type { Registers } from '../../../kv/backends/registers.ts';
 import { channelAt } from '../../../kv/actors/routing/channel.ts';
-import { headKey, SHARDS } from '../../../kv/actors/storage/row-keys.ts';
-import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
+import { SHARDS } from '../../../kv/actors/storage/row-keys.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { scanRows } from '../../../kv/shards/pages.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
@@ -10,7 +9,6 @@ import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import type { ActorCallOptions, ActorClass, Actors, ActorsOptions, ActorStub } from '../../../kv/index.ts';
 import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../kv/tools/testing/index.ts';
-import { innerOf } from '../../../runtime/internal.ts';
 import type { LogRecorder } from '../../kit/log.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
 
@@ -148,11 +146,6 @@ function stubOn<Stub extends object>(node: TestNode, stub: Stub): Stub {
   const methods = Object.entries(stub) as [string, (...args: unknown[]) => unknown][];
   const bound = methods.map(([name, method]) => [name, (...args: unknown[]) => node.run(() => method(...args))]);
   return Object.fromEntries(bound) as Stub;
-}
-
-/** The committed head of an actor, as it is stored. */
-export function readHeadRow(node: TestNode, key = 'a'): Promise<string | null> {
-  return node.run((self) => channelAt(innerOf(self).scheduler, TYPE).committed.get(shardOfActor(key), headKey(key)));
 }
 
 /** Counts the committed rows of actors by the first letter of their keys (row-keys.ts). It must be called on a node. */

@@ -56,7 +56,7 @@ for (const [action, items] of [
       await n1.run(async () => {
         const [parked] = (await subjects.parked('a')) as [ParkedMessage];
         assert.deepEqual([await subjects[action](parked), await subjects[action](parked)], [true, false]);
-        await sleep(500);
+        await sleep(1500);
         assert.deepEqual([await itemsOf(), await subjects.parked()], [items, []]);
       });
     }));

@@ -1,11 +1,11 @@
-// @ts-nocheck
 /** Read-only methods, `peek` and `scan`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorKey } from '../../../kv/actors/record.ts';
+import { STORAGE } from '../../../kv/actors/storage/row-keys.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, Counter, labels, onOneNode, recordRun, simulateActors, TYPE } from './kit.ts';
+import { countWrites, holdCommits } from './registers.ts';
 import { Table } from './table.ts';
 
 class Stock extends Table {
@@ -54,18 +54,18 @@ test('a read-only method sees the committed state and rows, and does not wait fo
   }));
 
 test('a read-only method does not reveal a state whose write is in flight', (t) =>
-  onOneNode(Stock, { readOnly }, async (subjects, { registers }) => {
+  onOneNode(Stock, { readOnly }, async (subjects) => {
     const stub = subjects.get('a');
     await stub.restock(0);
-    const swap = registers.swap.bind(registers);
-    t.mock.method(registers, 'swap', async (key: string, version: number, bytes: string | null) => {
-      if (key === actorKey(TYPE, 'a')) await sleep(1000);
-      return swap(key, version, bytes);
-    });
+    const commits = holdCommits(t);
     const restocked = stub.restock(0);
     await sleep(100);
-    assert.deepEqual(await stub.inspect(), [(await subjects.peek('a'))?.version]);
-    await restocked;
+    const seen: number[][] = [];
+    const inspected = stub.inspect().then((versions) => seen.push(versions));
+    await sleep(1000);
+    assert.deepEqual([seen, commits.release()], [[], 1]);
+    await Promise.all([restocked, inspected]);
+    assert.deepEqual(seen, [[2]]);
   }));
 
 test('a slow read-only method keeps its snapshot while calls replace and destroy the rows', () =>
@@ -78,8 +78,8 @@ test('a slow read-only method keeps its snapshot while calls replace and destroy
     assert.deepEqual(await stub.inspect(), [2]);
     await stub.remove();
     assert.deepEqual([await stub.inspect(), await slow], [[0], [1]]);
-    await sleep(100);
-    assert.equal((await countByLetter())['$page'], undefined);
+    await sleep(10_000);
+    assert.equal((await countByLetter())[STORAGE], undefined);
   }));
 
 test('a read-only method that changes something fails, and changes nothing', () =>
@@ -106,23 +106,23 @@ test('a read-only method runs after onActivate, and fails with it', () => {
   });
 });
 
-test('peek and scan read committed states, and activate nothing', () => {
+test('peek and scan read committed states, and activate nothing', (t) => {
   class Waking extends Counter {
     onActivate(): void {
       recordRun('activate', this.callId);
     }
   }
-  return onOneNode(Waking, { idleMs: 100 }, async (subjects, { registers }) => {
+  return onOneNode(Waking, { idleMs: 100 }, async (subjects) => {
     for (const [i, key] of ['a1', 'a2', 'a3', 'b', 'a destroyed'].entries()) await subjects.get(key).add(i + 1);
     await subjects.get('a destroyed').remove();
     await sleep(500);
-    const [before, head] = [labels(), await registers.read(actorKey(TYPE, 'a1'))];
+    const [before, writes] = [labels(), countWrites(t)];
     const peeked = await Promise.all(['a1', 'a destroyed', 'missing'].map((key) => subjects.peek(key)));
     assert.deepEqual(peeked, [{ count: 1 }, undefined, undefined]);
     const all = [1, 2, 3].map((count) => ({ key: `a${count}`, state: { count } }));
     assert.deepEqual(await subjects.scan({ prefix: 'a' }), all);
     assert.deepEqual(await subjects.scan({ prefix: 'a', after: 'a1', limit: 1 }), all.slice(1, 2));
-    assert.deepEqual([labels(), await registers.read(actorKey(TYPE, 'a1'))], [before, head]);
+    assert.deepEqual([labels(), writes()], [before, 0]);
     await assert.rejects(subjects.peek(7 as never), { code: 'invalid_value' });
     await assert.rejects(subjects.scan({ limit: 0 }), { code: 'invalid_value' });
   });

@@ -1,10 +1,10 @@
-// @ts-nocheck
 /** The bounds of the stored results of an actor. Whatever they evict, no call runs twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ActorCall } from '../../../kv/actors/calls/call.ts';
 import { ResultLog } from '../../../kv/actors/calls/results.ts';
 import { encodeValue } from '../../../kv/key.ts';
+import type { Env } from '../../../runtime/index.ts';
 import { termToText } from '../../../runtime/internal.ts';
 import { streamOf } from '../../../kv/tools/testing/random.ts';
 
@@ -22,8 +22,12 @@ function callWith(fields: Partial<ActorCall>): ActorCall {
   } as ActorCall;
 }
 
+function clockAt(nowMs: number): Env {
+ return { systemTime: () => nowMs } as Env;
+}
+
 function bytesOf(log: ResultLog, nowMs: number): number {
-  const encoded = encodeValue(log.toStored(nowMs));
+  const encoded = encodeValue(log.toStored(clockAt(nowMs)));
   return encoded.ok ? encoded.value.length : Infinity;
 }
 
@@ -48,7 +52,7 @@ for (const { name, sessions, bytesMax, stepMs } of LOADS)
       const outcome = `r${step}`.padEnd(below(bytesMax));
       log.add(call, outcome);
       ran.push([call, outcome]);
-      if (below(5) === 0) log = new ResultLog(log.toStored(nowMs));
+      if (below(5) === 0) log = new ResultLog(log.toStored(clockAt(nowMs)));
       if (step % 500 !== 0) continue;
       assert.ok(bytesOf(log, nowMs) < 150 * 1024);
       for (const [earlier, stored] of ran) assert.equal(log.find(earlier) ?? stored, stored);
@@ -65,7 +69,7 @@ test('a caller that awaits its calls occupies one result', () => {
   const log = new ResultLog();
   const calls = Array.from({ length: 100 }, (_, number) => callWith({ number, doneBelow: number }));
   for (const call of calls) log.add(call, `r${call.number}`);
-  const stored = new ResultLog(log.toStored(START_MS));
+  const stored = new ResultLog(log.toStored(clockAt(START_MS)));
   assert.deepEqual(
     calls.map((call) => stored.find(call)),
     [...Array<null>(99).fill(null), 'r99'],

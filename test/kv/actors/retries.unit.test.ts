@@ -1,9 +1,10 @@
-// @ts-nocheck
 /** Calls that the stub sends again after a failure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorIn, actorKey, encodeActor, type StoredActor } from '../../../kv/actors/record.ts';
-import { registersAt } from '../../../kv/coordination/registers.ts';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
+import type { LogHolder } from '../../../kv/shards/shard-map.ts';
+import { ShardOwner } from '../../../kv/shards/shard-owner.ts';
 import { innerOf } from '../../../runtime/internal.ts';
 import { Counter, recordRun, runs, simulateActors, TYPE } from './kit.ts';
 
@@ -33,17 +34,18 @@ test('after a crash between the write and the reply, the next owner returns the 
     assert.equal(runs.length, 2);
   }));
 
-test('a write fails after the register has changed, and the call runs in a new activation', () =>
+test('a commit fails after the log has been taken, and the call runs in a new activation', () =>
   simulateActors(Counter, {}, async ({ subjects, on, byRole }) => {
     const [, other] = await byRole();
     await on(other).add();
     await other.run(async (self) => {
       const pid = await subjects.pid('a');
-      const registers = registersAt(innerOf(self).scheduler);
-      await registers.change(actorKey(TYPE, 'a'), (found) =>
-        encodeActor({ ...(actorIn(found) as StoredActor), state: null }),
-      );
-      assert.equal(await subjects.get('a').add(10), 10);
+      const at = innerOf(self).scheduler;
+      const { map } = channelAt(at, TYPE).router;
+      const { logs, owners } = await map.read();
+      const taker = { at, type: TYPE, pid: self.pid, map, signal: self.signal, fail: assert.ifError };
+      await ShardOwner.takeOver(taker, logs[owners[shardOfActor('a')] as number] as LogHolder);
+      assert.equal(await subjects.get('a').add(10), 11);
       assert.ok(!pid.equals(await subjects.pid('a')));
     });
   }));

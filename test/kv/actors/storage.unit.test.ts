@@ -1,12 +1,15 @@
 /** The ordered collections of an actor. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { STORAGE } from '../../../kv/actors/storage/row-keys.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, type Collection, type RowKey, type RowListOptions } from '../../../kv/index.ts';
+import { ROWS } from '../../../kv/shards/stored-rows.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, onOneNode, simulateActors } from './kit.ts';
+import { APPLIED_MS } from './registers.ts';
 import { Table } from './table.ts';
 
 test('rows are listed in the order of their keys, by bounds and in both directions', () =>
@@ -89,33 +92,32 @@ test('collections and actors do not see the rows of others', () => {
   });
 });
 
-test('after a crash, an activation reads no page, and a row costs one page per level', (t) =>
+test('after a crash, an activation reads no row, and a row costs one read', (t) =>
   simulateActors(Table, { nodes: 1 }, async ({ cluster, subjects, on }) => {
     const [n1] = cluster.nodes;
-    await on(n1).fill(0, 3000);
+    await on(n1).fill(0, 600);
     cluster.crash(n1);
     await cluster.restart(n1);
     await n1.run(async () => {
       const stub = subjects.get('a');
+      await subjects.pid('b');
       const { mock } = t.mock.method(registersAt(currentScheduler()), 'read');
-      const countReads = (): number => mock.calls.filter(({ arguments: [key] }) => key.includes('$page')).length;
-      await subjects.pid('a');
+      const countReads = (): number => mock.calls.filter(({ arguments: [key] }) => key.includes(ROWS)).length;
       await stub.set('new', 1);
-      assert.equal(countReads(), 0);
-      assert.equal(await stub.get(1234), Table.rowOf(1234));
-      assert.ok(countReads() >= 2 && countReads() <= 3);
-      assert.ok(((await countByLetter())['$page'] ?? 0) > 80);
+      assert.equal(countReads(), 1, 'Only the head is read.');
+      assert.deepEqual([await stub.get(234), countReads()], [Table.rowOf(234), 2]);
       const paged: RowKey[] = [];
-      for (let page; (page = await stub.keys({ before: paged.at(-1) ?? 'new', reverse: true, limit: 700 })).length > 0;)
+      for (let page; (page = await stub.keys({ before: paged.at(-1) ?? 'new', reverse: true, limit: 250 })).length > 0;)
         paged.push(...page);
-      assert.deepEqual(paged, [...Array(3000).keys()].reverse());
+      assert.deepEqual(paged, [...Array(600).keys()].reverse());
     });
   }));
 
-test('destroy hides all rows at once, without waiting for their pages to be deleted', (t) =>
+test('destroy hides all rows at once, without waiting for them to be deleted', (t) =>
   onOneNode(Table, {}, async (subjects, { registers }) => {
     const stub = subjects.get('a');
-    await stub.fill(0, 1000);
+    await stub.fill(0, 100);
+ await sleep(APPLIED_MS);
     const swap = registers.swap.bind(registers);
     t.mock.method(registers, 'swap', async (key: string, version: number, bytes: string | null) => {
       if (bytes === null) await sleep(2000);
@@ -127,7 +129,7 @@ test('destroy hides all rows at once, without waiting for their pages to be dele
     assert.deepEqual(await stub.list(), [{ key: 7, value: 'new' }]);
     assert.ok(Date.now() - startMs < 1000);
     await sleep(10_000);
-    assert.equal((await countByLetter())['$page'], undefined);
+    assert.equal((await countByLetter())[STORAGE], 1);
   }));
 
 test('an invalid key, value or option is refused, and so is a listing that would be cut silently', () => {

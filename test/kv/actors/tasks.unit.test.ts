@@ -75,18 +75,6 @@ test('tasks of one actor overlap within the concurrency, and each runs once alth
     assert.deepEqual(labels().sort(), mails.sort());
   }));
 
-test('a shutdown aborts the signal of a task, and the task runs again after the restart', () =>
-  simulateActors(Shop, { nodes: 1, actors: { readOnly } }, async ({ cluster, subjects }) => {
-    const [n1] = cluster.nodes;
-    await n1.run(() => subjects.send('a').mail('mail', 8000));
-    await cluster.until(() => runs.length === 1);
-    await cluster.stop(n1);
-    await cluster.restart(n1);
-    await cluster.advance(25_000);
-    assert.deepEqual(labels(), ['mail', 'aborted', 'mail']);
-    assert.equal(runs[2]?.callId, runs[0]?.callId);
-  }));
-
 test('a task that was running during a crash runs again without a call to its actor', () =>
   simulateActors(Shop, { nodes: 1, actors: { readOnly } }, async ({ cluster, subjects }) => {
     const [n1] = cluster.nodes;

@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { actors, kv, type Actors, type SqlRunner } from '../../../kv/index.ts';
+import { MAILBOXES } from '../../../kv/shards/mailboxes.ts';
 import { PostgresServer, skipWithoutPostgres, urlAt } from '../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../kit/programs.ts';
 import { until } from '../../kit/wait.ts';
 import { startInstances, type Instance } from '../node/instances/store.ts';
-import { countByLetter, Journal, keysUpTo, TYPE } from './kit.ts';
+import { Journal, keysUpTo, TYPE } from './kit.ts';
+import { registersIn } from './registers.ts';
 import pg from 'pg';
 
 const skip = skipWithoutPostgres();
@@ -53,7 +55,7 @@ for (const form of ['a pg client', 'a function'])
       }
       await assertNoted(journals, items);
       assert.deepEqual((await client.query('SELECT array_agg(item) AS items FROM orders')).rows, [{ items }]);
-      await until(async () => (await countByLetter())['$mail'] === undefined, 'the entries to be deleted');
+      await until(async () => (await registersIn(MAILBOXES)).length === 0, 'the entries to be deleted');
     }),
   );
 

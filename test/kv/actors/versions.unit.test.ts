@@ -1,4 +1,3 @@
-// @ts-nocheck
 /** A deploy or a rollback of an actor's class: added fields, state versions and migrations. */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
@@ -129,7 +128,7 @@ test('a record of format 1 gets added fields, but no entry with content that the
   const Class = having(() => ({ limit: 10, stats: { visits: 0, points: 0 }, free: { a1: true, a2: true } }));
   const profile = new ClassProfile(define(TYPE, Class, {}));
   const opened = new OpenedState(profile, 'a', profile.constructIdle('a')['state']);
-  const state = opened.read({ state: termToText({ stats: { visits: 3 }, free: { a2: true } }) });
+  const state = opened.read({ state: termToText({ stats: { visits: 3 }, free: { a2: true } }), layout: undefined });
   opened.complete(state);
   assert.deepEqual(state, { limit: 10, stats: { visits: 3, points: 0 }, free: { a2: true } });
 });

@@ -1,6 +1,7 @@
 /** Messages that wait for a long time keep their order and their idempotency keys, and an operator can see them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HEADS } from '../../../kv/actors/storage/row-keys.ts';
 import { actors, type ParkedMessage } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, itemsOf, Journal, onOneNode, simulateActors, TYPE } from './kit.ts';
@@ -58,6 +59,6 @@ test('a message for a method that is never deployed is reported as blocking, and
     assert.equal(await n1.run(() => subjects.discard(parked)), true);
     await cluster.advance(20_000);
     assert.deepEqual([await n1.run(() => itemsOf()), await blocked()], [['later'], [0]]);
-    assert.equal((await n1.run(countByLetter))['$mail'], undefined);
+    assert.deepEqual(await n1.run(countByLetter), { [HEADS]: 1 });
   });
 });

@@ -53,6 +53,8 @@ test('health and metrics show a blocked actor, its backlog, and the runs of meth
     'quorate_actors_parked{type="order"} 1',
     'quorate_actors_blocked{type="order"} 1',
     'quorate_actors_backlogged{type="order"} 1',
+    'quorate_actor_messages_waiting{type="order"} 1',
+    'quorate_actor_tasks_waiting{type="order"} 0',
     'quorate_actor_runs_total{type="order",kind="call",outcome="done"} 1',
     'quorate_actor_runs_total{type="order",kind="message",outcome="done"} 1',
     'quorate_actor_runs_total{type="order",kind="message",outcome="failed"} 1',

@@ -1,4 +1,3 @@
-// @ts-nocheck
 /**
  * The only test of the wording of log lines and health reasons. It also checks docs/reference/log-codes.md against the
  * tables.
@@ -268,6 +267,15 @@ const COORDINATION: Samples<CoordinationLogFields> = {
       stack: ['at Order.pack (order.ts:7:11)'],
     },
   ],
+  actor_timer_parked: [true, false].map((isSuspended) => ({
+    call: 'cart("anna").clear',
+    timer: 'abandon',
+    id: '5f3a',
+    attempts: 10,
+    isSuspended,
+    detail: 'no stock',
+    stack: ['at Order.pack (order.ts:7:11)'],
+  })),
   cron_job_stuck: [{ ...schedule, ...since, tick, runner: 'n2@db2' }],
   cron_run_died: [{ ...schedule, tick, runner: 'n2@db2' }],
   cron_ticks_missed: [tick, null].map((last) => ({ ...schedule, first: tick, last })),

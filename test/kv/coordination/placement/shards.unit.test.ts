@@ -1,13 +1,11 @@
-// @ts-nocheck
 /** Actors are placed by shard, and each shard has one owner among the hosts of its type. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { channelAt } from '../../../../kv/actors/routing/channel.ts';
 import { ACTOR_SHARDS, assignShards, shardOfActor } from '../../../../kv/coordination/placement/choice.ts';
-import { Members } from '../../../../kv/coordination/placement/members.ts';
-import type { Pid, Self } from '../../../../runtime/index.ts';
+import { ownerOf } from '../../../../kv/shards/shard-map.ts';
 import { innerOf } from '../../../../runtime/internal.ts';
 import { Counter, keysUpTo, simulateActors, TYPE } from '../../actors/kit.ts';
-import { never } from '../singletons/kit.ts';
 
 const SHARDS = Array.from({ length: ACTOR_SHARDS }, (_, shard) => shard);
 
@@ -38,33 +36,23 @@ test('no host gets much more than its share of the shards, and few other shards 
   }
 });
 
-test('actors run on the owner of their shard, and a host hears when it gains or loses shards', () =>
+test('actors run on the owner of their shard, and a host gains and loses shards as others leave and join', () =>
   simulateActors(Counter, {}, async ({ cluster, subjects }) => {
     const [n1, , n3] = cluster.nodes;
-    const members = await n1.run((self) => {
-      const { scheduler } = innerOf(self);
-      return new Members(scheduler.find(self.spawn(never)) as Self, TYPE);
-    });
-    await n1.run(() => members.read());
-    const ownerOf = (shard: number): Pid => members.ownerOf(shard) as Pid;
-    const host = SHARDS.map(ownerOf).find((pid) => cluster.node(pid) === n1) as Pid;
-    let own = members.shardsOf(host);
-    members.listeners.add(() => (own = members.shardsOf(host)));
-    /** Resolves to the number of shards that the host has heard of. */
+    /** Resolves to the number of shards that the first node has. */
     const checkPlacement = async (): Promise<number> => {
       await cluster.advance(3000);
       const keys = keysUpTo(30);
       const pids = await n1.run(() => Promise.all(keys.map((key) => subjects.pid(key))));
+      const map = await n1.run((self) => channelAt(innerOf(self).scheduler, TYPE).router.map.read());
       assert.deepEqual(
         pids.map(({ node }) => node),
-        keys.map((key) => ownerOf(shardOfActor(key)).node),
+        keys.map((key) => ownerOf(map, shardOfActor(key))?.node),
       );
-      assert.deepEqual(
-        own,
-        SHARDS.filter((shard) => ownerOf(shard).equals(host)),
-      );
-      return own.length;
+      assert.ok(SHARDS.every((shard) => ownerOf(map, shard) !== null));
+      return SHARDS.filter((shard) => ownerOf(map, shard)?.node === n1.quorate.node.name).length;
     };
+    await n1.run(() => subjects.pid('a'));
     const ofThree = await checkPlacement();
     await cluster.stop(n3);
     const ofTwo = await checkPlacement();

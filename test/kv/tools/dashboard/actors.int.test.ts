@@ -45,7 +45,7 @@ async function checkListing(quorate: Quorate): Promise<void> {
     await notes.get('anna').expire(3_600_000);
   });
   const first = async (type: string) => (await ask<ActorsResponse>(`actors?type=${type}`)).shown[0];
-  await eventually(async () => (await first('draft'))?.node === null);
+  await eventually(async () => typeof (await first('draft'))?.node === 'string');
   assert.match((await first('draft'))?.state ?? '', /^\{ text: 'x+…$/);
   // The actor moves while its hosts are still joining.
   let listed: ListedActor | undefined;
@@ -60,7 +60,7 @@ async function checkListing(quorate: Quorate): Promise<void> {
   assert.equal((await ask<ObservedActor>(`actor?type=note&id=${keyId('nobody')}`)).exists, false);
 }
 
-test('the dashboard lists active and inactive actors, and sends a large state only on request', () =>
+test('the dashboard lists active and sleeping actors with their hosts, and sends a large state only on request', () =>
   withCluster(async (cluster) => checkListing((await cluster.startSettledWith(LONG_LEASE, 1, 2, 3))[0] as Quorate)));
 
 test('the dashboard lists actors in Postgres mode', { skip: skipWithoutPostgres() }, async (t) => {

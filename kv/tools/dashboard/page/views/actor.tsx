@@ -36,7 +36,7 @@ export function OneActor({ type, id }: Address): JSX.Element {
 }
 
 export function Place({ node }: { readonly node: string | null }): JSX.Element {
-  return node === null ? <span class="soft">inactive</span> : <NodeLink node={node} />;
+  return node === null ? <span class="soft">not hosted</span> : <NodeLink node={node} />;
 }
 
 function Repairs({

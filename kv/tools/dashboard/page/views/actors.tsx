@@ -63,7 +63,7 @@ function Types({
         { title: 'Type', className: 'name', cell: ({ type }) => <a href={linkTo('actors', { type })}>{type}</a> },
         { title: 'Hosts', cell: ({ hosts }) => hosts.length || <Pill health="warning">no host</Pill> },
         { title: 'Active', className: 'right wide', cell: figure('activeActors', (all) => count(sum(all))) },
-        { title: 'Backlog', className: 'right', cell: figure('backloggedActors', (all) => plural(sum(all), 'actor')) },
+        { title: 'Backlog', className: 'right', cell: figure('waitingMessages', (all) => plural(sum(all), 'message')) },
         {
           title: 'Oldest message',
           className: 'right',
@@ -177,7 +177,7 @@ function Actors({ type }: { readonly type: string }): JSX.Element {
                     className: 'name',
                     cell: ({ id, key }) => <a href={linkHere({ type, actor: id, rows: '' })}>{key || '""'}</a>,
                   },
-                  { title: 'Node', cell: ({ node }) => <Place node={node} /> },
+                  { title: 'Host', cell: ({ node }) => <Place node={node} /> },
                   {
                     title: 'State',
                     className: 'mono long wide',
