@@ -3,15 +3,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isSoak } from '../kit/soak.ts';
 import { CATCHES, type Catch } from './cluster/control-catches.ts';
-import { findCatchingSeed } from './cluster/control-search.ts';
+import { findCatchingSeed, SEEDS_MAX, withSeed } from './cluster/control-search.ts';
 import { CLUSTER_CONTROLS, type ClusterControl } from './cluster/controls.ts';
 import { SMALL_LIMITS } from './cluster/small-limits.ts';
 import { patchedModules } from './cluster/system.ts';
 import type { Scenario, ScenarioReport } from './scenario.ts';
 import { SCENARIOS } from './scenarios.ts';
 
-/** The bound of the search after a seed has shifted. */
-const SEEDS_MAX = 1000;
 /** So few seeds catch this control that it is run by hand: `npm run sim -- SCENARIO --off NAME --seeds 1000`. */
 const MANUAL = 'disputes-stand';
 /** The controls that also run outside of the soak tier: one of Paxos mode, and the numbered rules of Postgres mode. */
@@ -37,7 +35,7 @@ describe('the negative controls of the cluster simulation', () => {
       const found = SCENARIOS.find((one) => one.name === scenario) as Scenario;
       const seed = await findCatchingSeed(found, name, expected, SEEDS_MAX);
       assert.ok(seed !== null, `None of ${SEEDS_MAX} seeds causes a violation that matches ${expected.violation}.`);
-      if (seed !== expected.seed) t.diagnostic(`Set the seed of ${name} to ${seed} in control-catches.ts.`);
+      if (seed !== expected.seed) t.diagnostic(`To record seed ${seed}, run npm run sim -- catches ${name}.`);
     });
   }
 });
@@ -54,6 +52,11 @@ describe('the search for a seed that catches a control', () => {
 
   it('goes on after a shifted seed, and ignores other violations', async () => {
     assert.equal(await search(7, 5), 4);
+  });
+
+  it('records the seed of one control', () => {
+    const sourceOf = (seed: number): string => `  'log-a-b': by(1, A),\n  'a-b': by(${seed}, B),\n`;
+    assert.equal(withSeed(sourceOf(2), 'a-b', 30), sourceOf(30));
   });
 
   it('ends at its bound', async () => {

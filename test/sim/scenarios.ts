@@ -1,4 +1,5 @@
 /** The list of all scenarios and subcommands that `npm run sim` can run. */
+import { catchesCommand } from './cli/catches.ts';
 import { CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { WALK_SCENARIO } from './directed/scenario.ts';
 import { EXHAUSTIVE_COMMAND } from './exhaustive/main.ts';
@@ -15,7 +16,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...SHARD_SCENARIOS,
 ];
 
-export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND];
+export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND, catchesCommand(SCENARIOS)];
 
 /**
  * Returns the scenario with this name and the scenarios in the group `name/`. The name `all` matches every scenario.

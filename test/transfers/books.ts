@@ -110,8 +110,13 @@ class Books {
     for (const [key, log] of this.#logs)
       for (const entry of log) if (entry.side !== 'credit') follow(key, entry, true, true);
     // Another teller may have sent the same idempotency key earlier.
-    for (const { action, teller, payment, outcome } of this.#allAttempts())
-      if (payment.from === null) follow(teller, payment, action === 'send', outcome === 'applied');
+    const sends = this.#allAttempts().filter(({ payment }) => payment.from === null);
+    for (const { action, teller, payment, outcome } of sends)
+      if (action !== 'sendInTransaction') follow(teller, payment, action === 'send', outcome === 'applied');
+    // A send in a transaction is ordered only with the sends that do not overlap with it.
+    const steps = sends.flatMap((send) => [[send.began, send] as const, [send.ended, send] as const]);
+    for (const [at, { action, teller, payment, outcome, began }] of steps.sort(([a], [b]) => a - b))
+      follow(`${teller} in turn`, payment, at === began && action !== 'sendWithKey', at > began && outcome === 'applied');
   }
 
   /** A statement shows all entries that any teller had seen before it asked. */

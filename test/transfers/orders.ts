@@ -1,4 +1,5 @@
 /** Draws what the customers of the bank ask for. */
+import { shardOfActor } from '../../kv/coordination/placement/choice.ts';
 import type { Random } from '../../kv/tools/testing/random.ts';
 import type { Payment, Route } from './account.ts';
 
@@ -11,6 +12,8 @@ const ACTIONS = {
   send: 8,
   /** A send with an idempotency key, which other tellers may repeat. */
   sendWithKey: 3,
+  /** A send in a transaction of the application, where the teller has one. */
+  sendInTransaction: 3,
   statement: 5,
 } as const;
 
@@ -29,13 +32,16 @@ function pickByWeight<Name extends string>(random: Random, weights: Readonly<Rec
   );
 }
 
+/** The accounts are in three shards, so that some of them share schedules and mailboxes. */
 export function accountKeys(count: number): string[] {
-  return Array.from({ length: count }, (_, i) => `account${i}`);
+  const keys: string[] = [];
+  for (let i = 0; keys.length < count; i++) if (shardOfActor(`account${i}`) === keys.length % 3) keys.push(`account${i}`);
+  return keys;
 }
 
 export function drawOrder(random: Random, id: string, keys: readonly string[]): Order {
   const action = pickByWeight(random, ACTIONS);
-  const isOutside = action === 'send' || action === 'sendWithKey' || action === 'statement';
+  const isOutside = action.startsWith('send') || action === 'statement';
   const route: Route = isOutside
     ? pickByWeight(random, { ...ROUTES, poisoned: 1 })
     : pickByWeight(random, { ...ROUTES, relayed: 2 });

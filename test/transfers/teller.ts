@@ -1,4 +1,5 @@
 /** The client of the bank in one instance. It notes all that it asks for and sees, and books.ts checks the notes. */
+import type { SqlQuery } from '../../kv/actors/messages/open-transaction.ts';
 import type { Actors, StoreError } from '../../kv/index.ts';
 import { DECLINED, type Account, type Entry, type Payment, type Statement, type Surroundings } from './account.ts';
 import type { Order } from './orders.ts';
@@ -24,10 +25,12 @@ export interface Desk extends Pick<Surroundings, 'random' | 'sleep'> {
   readonly name: string;
   readonly host: string;
   readonly accounts: Actors<Account>;
+  /** Its INSERT resolves when the transaction has committed. */
+  readonly transaction?: SqlQuery;
   note(note: Note): void;
 }
 
-const EXPECTED_CODES = new Set([DECLINED, 'timeout', 'unknown', 'no_quorum', 'stopped', 'no_bucket']);
+const EXPECTED_CODES = new Set([DECLINED, 'timeout', 'unknown', 'no_quorum', 'stopped', 'no_bucket', 'crashed']);
 const PARKED_MS_MAX = 1500;
 
 export class Teller {
@@ -88,10 +91,12 @@ export class Teller {
   }
 
   async #start({ action, payment }: Order): Promise<Statement | void> {
-    const { accounts } = this.#desk;
+    const { accounts, transaction } = this.#desk;
     const { id, from, to, delayMs } = payment;
     if (action === 'statement') return accounts.get(to).statement();
     if (action === 'send') return accounts.send(to, { delayMs }).deposit(payment);
+    if (action === 'sendInTransaction')
+      return accounts.send(to, { delayMs, ...(transaction && { transaction }) }).deposit(payment);
     if (action === 'sendWithKey') return accounts.send(to, { delayMs, idempotencyKey: id }).deposit(payment);
     return accounts.get(from as string)[action](payment);
   }

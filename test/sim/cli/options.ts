@@ -34,6 +34,7 @@ NAME is a scenario, a group such as "cluster/locks", or "all". The default mode,
   NAME record SEED     Run one seed and write its events to a file.
   NAME replay [SEED]   Repeat a recorded run and compare every event.
   soak [NAME]          Run new seeds until a violation, SIGINT, SIGTERM or the end of --minutes.
+  catches [WORD...]    Record a seed that catches each control. A word is a control or a part of a scenario's name.
   exhaustive [...]     Run the exhaustive checker, which has its own --help.
 
 Options:

@@ -1,4 +1,4 @@
-/** Negative controls of durable actors. Each one breaks a rule of PROTOCOL.md, 11. */
+/** Negative controls of durable actors. Each one breaks a rule of PROTOCOL.md, 11. ../shards has those of the log. */
 import type { ClusterControl } from './controls.ts';
 
 function control(name: string, rule: string, scenario: string, ...patches: Patch[]): ClusterControl {
@@ -8,91 +8,108 @@ function control(name: string, rule: string, scenario: string, ...patches: Patch
 
 type Patch = readonly [file: string, from: string, to: string];
 
+const MAIL = 'transfers/mail';
+
 export const ACTOR_CONTROLS: readonly ClusterControl[] = [
-  control('replies-before-write', 'an actor replies after its write is durable', 'actors/backend', [
-    'committer',
-    'this.#isWriting = record.isChanged;',
-    `for (const { call, answer } of started.slice(0, count)) this.#host.reply(call, answer);
-     this.#isWriting = record.isChanged;`,
+  control('replies-before-commit', 'an actor replies after its changes are durable', MAIL, [
+    'hosting/activation',
+    'record.rows.after(record.group, () => call.reply(answer));',
+    'call.reply(answer);',
   ]),
-  control('ownership-unchecked', 'an actor is written only if no other activation has claimed it', 'actors/backend', [
-    'ownership',
-    'this.#swap(this.version, stored)',
-    'registersAt(this.#host.at).read(this.#register).then(({ version }) => this.#swap(version, stored))',
+  control('reads-without-lease', 'a host answers only while its lease is valid', 'actors/takeovers', [
+    'hosting/requests',
+    'hold.remainingMs() > 0',
+    'true',
   ]),
-  control('claims-from-member', 'an actor is claimed only if its owner has released it or has left', 'actors/faults', [
-    'ownership',
-    'await members.isAlive(owner)',
-    'false',
-  ]),
-  control('reads-without-lease', 'an actor replies only while its lease is valid', 'actors/takeovers', [
-    'committer',
-    'const { hold } = this.#host;',
-    'const hold = { remainingMs: () => 1 };',
+  control('takes-from-member', 'a log is taken over only from a host that has left', 'actors/backend', [
+    'hosting/recovery',
+    'members.has(holder.host) || (await members.isAlive(holder.host))',
+    'holder.host.equals(host.pid) || host.at.env.random() < 0.7',
   ]),
   control('results-not-stored', 'an actor stores the result of a call with the state', 'actors/backend', [
-    'runner',
-    'this.#record.results.add(call, outcome);',
+    'calls/runner',
+    'record.results.add(call, outcome);',
     '',
   ]),
-  control('effects-before-write', 'timers and methods that wait start only on durable state', 'actors/faults', [
-    'committer',
-    'this.#record.isChanged || this.#isWriting',
+  control('effects-before-commit', 'timers and methods that wait start only on durable state', 'actors/backend', [
+    'calls/runner',
+    'outcome === null && self.alive && instance.mayWait(invocation)',
     'false',
   ]),
-  control('wakeups-not-adopted', 'hosts adopt the wake-ups of a host that has left', 'actors/backend', [
-    'wakeups',
-    'host.owns(shard ?? shardOfActor(key))',
-    'false',
+  control('sends-survive-throw', 'a throw rolls back the sends of a call', MAIL, [
+    'state/instance',
+    'end(threw(error))',
+    '(transaction.writes?.sends.forEach((send) => this.#effects.send(send)), end(threw(error)))',
   ]),
-  // Each owner continues the page numbers of the head, so the pages of a former owner replace those of its successor.
-  control(
-    'pages-without-epoch',
-    "a former owner's late write cannot replace a page",
-    'transfers/backend',
-    [
-      'ownership',
-      'this.isTakenOver = previous',
-      'this.epoch = 1; this.#serials = record.notes.lastPage?.[1] ?? 0; void previous',
+  control('sends-before-commit', 'a message leaves the outbox only after the commit of its call', MAIL, [
+    'messages/outbox',
+    'rows.after(rows.group, ',
+    'rows.after(0, ',
+  ]),
+  control('mark-ignored', "a shard drops the messages up to their stream's high-water mark", MAIL, [
+    'messages/intake',
+    'stream !== null && parcel[0] <=',
+    'false && parcel[0] <=',
+  ]),
+  control('acknowledges-early', 'a batch is acknowledged only after the commit of its inboxes', MAIL, [
+    'hosting/requests',
+    'rows.after(record.group, () => answer(isStored))',
+    'answer(isStored)',
+  ]),
+  control('mailbox-overtaken', 'the batch after an entry asks the owner to drain the mailbox first', MAIL, [
+    'messages/courier',
+    'this.#drained.delete(shard);',
+    '',
+  ]),
+  control('moved-sender-overtakes', 'the first batch of a log after an acquisition asks for a drain', MAIL, [
+    'messages/courier',
+    'this.#drained.clear();',
+    '',
+  ]),
+  control('entries-without-epoch', 'the entries of a mailbox are ordered by the epoch of the map', MAIL, [
+    'messages/courier',
+    'stream.epoch() + stream.id',
+    'stream.id',
+  ]),
+  {
+    ...control('mailbox-listed-once', 'an entry is taken only from a listing that began after it existed', MAIL),
+    replacements: [
+      {
+        module: 'kv/shards/mailboxes',
+        from: 'if (first.rows.length === 0)',
+        to: 'return { entries: first.rows, isAll: first.last === null }; if (false)',
+      },
+      { module: 'kv/shards/mailboxes', from: '{ ...query, valueBytes: 0 }', to: 'query' },
     ],
-    [
-      'rows/pages',
-      'create(registersAt(this.#at), pageKey(this.#address, id), bytes)',
-      `(async (registers, key) => {
-         let last = { isWritten: false, current: { version: 0 } };
-         while (!last.isWritten) last = await registers.swap(key, last.current.version, bytes);
-         return last.current.version;
-       })(registersAt(this.#at), pageKey(this.#address, id))`,
-    ],
-    // Only the late write is left to do harm: there is no cache of uncommitted pages, and no late deletion.
-    ['rows/pages', 'this.#cache.get(this.#nameOf(id))?.page ?? ', ''],
-    ['writer', 'await inBatches(pages, ([id]) => record.pages.remove(id));', ''],
-  ),
-  control('taken-not-stored', 'an actor commits which messages it has taken with their effects', 'transfers/postgres', [
-    'record',
-    'taken.size > 0 &&',
-    'false &&',
+  },
+  control('entry-removed-early', 'an entry is deleted only after the commit of its inboxes', MAIL, [
+    'messages/intake',
+    'store.rows.after(shard.group, resolve)',
+    'resolve()',
   ]),
-  control('sends-survive-throw', 'a throw rolls back the sends of a call', 'transfers/postgres', [
-    'instance',
-    'active.state.rollBack();\n            if (method',
-    '{ active.state.rollBack(); this.#change((record) => record.sends.push(...(transaction.writes?.sends ?? []))); }\nif (method',
+  control('outbox-left-at-release', 'the outbox is delivered before a shard is released', MAIL, [
+    'hosting/engine',
+    'await this.#outbox.whenStored();',
+    '',
   ]),
-  control(
-    'prepared-delivered',
-    'a message runs only if the write of its sender has committed it',
-    'transfers/backend',
-    ['mail/mailbox', 'if (preparer === null)', 'if (true)'],
-  ),
-  control(
-    'first-notice-trusted',
-    'a new activation lists its mailbox before it follows notices',
-    'transfers/postgres',
-    ['mail/mailbox', ' #mustList = true;', ' #mustList = false;'],
-  ),
-  control('pages-not-swept', 'a new owner deletes the pages that a former one has not committed', 'transfers/backend', [
-    'active-actor',
-    'ownership.isTakenOver',
-    'false',
+  control('outbox-not-recovered', 'a recovery delivers the outbox of the former host', MAIL, [
+    'hosting/recovery',
+    'await new Outbox(host.at, owner).recover();',
+    '',
+  ]),
+  control('taken-forgotten', 'a shard remembers the entries of transactions that it has taken', MAIL, [
+    'messages/intake',
+    'this.#shard.taken.has(name) ||',
+    '',
+  ]),
+  control('transaction-overtaken', 'the batches after a send in a transaction ask for a drain', MAIL, [
+    'messages/sender',
+    "? 'owner-after-mailbox'",
+    "? 'owner'",
+  ]),
+  control('counts-drift', "a shard's row changes in the same commit as the heads", MAIL, [
+    'storage/record-store',
+    'record.counted = counts;',
+    '',
   ]),
 ];

@@ -1,6 +1,6 @@
 /**
  * How each negative control is caught: the violation that the broken rule must cause, and a seed that has shown it. A
- * change to the timing of the library can shift a seed. The test then searches for another one, and prints it.
+ * change to the timing of the library can shift a seed. `npm run sim -- catches` then records another one.
  */
 
 export interface Catch {
@@ -16,6 +16,10 @@ const EARLY_GRANT = /was guaranteed another/;
 const OUTLASTS_LEASE = /expired while remainingMs was still positive|has a remainingMs that outlasts its lease/;
 const VERSION_WENT_BACK = /the version of .* went from/;
 const LOST_STATE = /a state was lost|is stale|yielded an older state/;
+const LOST_MESSAGE = /has only a debit|has no entry/;
+const BOOKED_TWICE = /the credit of \w+ was booked twice/;
+const OVERTAKEN = /has overtaken/;
+const LOST_ROWS = /a commit was lost|wrong rows|a wrong read/;
 
 export const CATCHES: Readonly<Record<string, Catch>> = {
   'replies-unsynced': by(22, LOST_WRITE),
@@ -69,19 +73,46 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'guards-forgotten': by(1, /wrote with token \d+ after a write with/),
   'restarts-at-once': by(19, EARLY_GRANT),
 
-  'replies-before-write': by(1, LOST_STATE),
-  'ownership-unchecked': by(234, LOST_STATE),
-  'claims-from-member': by(9, /is stale/),
-  'reads-without-lease': by(14, /is stale/),
+  'replies-before-commit': by(1, /has no entry|is stale/),
+  'reads-without-lease': by(1, /is stale/),
+  'takes-from-member': by(1, /is stale|yielded an older state/),
   'results-not-stored': by(1, /a call was applied twice/),
-  'effects-before-write': by(26, LOST_STATE),
-  'wakeups-not-adopted': by(95, /timer \d+ has not run/),
-  'pages-without-epoch': by(62, /the (?:history|events) of \w+ do(?:es)? not match|rows_replaced/),
-  'taken-not-stored': by(10, /the credit of \w+ was booked twice/),
-  'sends-survive-throw': by(2, /was rolled back, but has an entry/),
-  'prepared-delivered': by(1, /the credit of \w+ was booked twice|has only a credit/),
-  'first-notice-trusted': by(16, /has overtaken/),
-  'pages-not-swept': by(1, /the page .* is left/),
+  'effects-before-commit': by(1, LOST_STATE),
+  'sends-survive-throw': by(1, /was rolled back, but has an entry/),
+  'sends-before-commit': by(1, /booked twice|has only a credit|was rolled back/),
+  'mark-ignored': by(1, BOOKED_TWICE),
+  'acknowledges-early': by(1, LOST_MESSAGE),
+  'mailbox-overtaken': by(1, LOST_MESSAGE),
+  'moved-sender-overtakes': by(1, OVERTAKEN),
+  'entries-without-epoch': by(1, OVERTAKEN),
+  'mailbox-listed-once': by(1, LOST_MESSAGE),
+  'entry-removed-early': by(1, LOST_MESSAGE),
+  'outbox-left-at-release': by(1, /has only a debit|the row "o/),
+  'outbox-not-recovered': by(1, /has only a debit|the row "o/),
+  'taken-forgotten': by(1, BOOKED_TWICE),
+  'transaction-overtaken': by(1, OVERTAKEN),
+  'counts-drift': by(1, /the counts of shard/),
+
+  'log-epoch-unchecked': by(1, LOST_ROWS),
+  'log-unsealed': by(1, LOST_ROWS),
+  'log-opens-unchecked': by(1, LOST_ROWS),
+  'log-conflict-ignored': by(1, LOST_ROWS),
+  'log-ring-overrun': by(1, LOST_ROWS),
+  'log-parts-count': by(1, LOST_ROWS),
+  'log-commits-after-parts': by(1, LOST_ROWS),
+  'log-passes-parts': by(1, LOST_ROWS),
+  'log-version-late': by(1, LOST_ROWS),
+  'log-passes-batch': by(1, LOST_ROWS),
+  'log-not-voided': by(1, LOST_ROWS),
+  'log-voided-dropped': by(1, LOST_ROWS),
+  'log-deletion-skipped': by(1, LOST_ROWS),
+  'log-releases-unapplied': by(1, LOST_ROWS),
+  'log-former-changes-map': by(1, LOST_ROWS),
+  'log-applies-under-read': by(1, /the owner read/),
+  'log-header-only-before': by(1, /a wrong read/),
+  'log-header-only-after': by(1, /a wrong read/),
+  'log-map-unchecked': by(1, /a wrong read/),
+  'log-page-ends-in-tie': by(1, /a wrong read|wrong rows/),
 
   'postgres-locks-unordered': by(7, /transactions have deadlocked/),
   'postgres-checks-before-lock': by(1, /the condition of the write .* did not hold/),

@@ -3,6 +3,7 @@ import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
+import type { MailFaults } from './mail-faults.ts';
 import type { Plot } from './plan.ts';
 import { describeTransfers, drawTransferParameters, type TransferParameters } from './transfer-plan.ts';
 
@@ -95,6 +96,8 @@ export interface Spec {
   readonly actorCalls?: readonly [least: number, most: number];
   /** Like `actorCalls`, for the orders of the transfer workload. Requires `isSmall`. */
   readonly transferOrders?: readonly [least: number, most: number];
+  /** The faults of mail-faults.ts, of which a run has one entry. */
+  readonly mailFaults?: readonly MailFaults[];
   /** Selects Postgres mode, and lists the possible shares of exchanges that fail. Requires `isSmall`. */
   readonly postgresFaults?: readonly number[];
   /** Draws a directed sequence of faults and lock requests, which replaces the random ones. */
@@ -150,7 +153,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
     actors: spec.actorCalls === undefined ? null : drawActorParameters(random, spec.actorCalls),
-    transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders),
+    transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec.mailFaults),
   };
 }
 

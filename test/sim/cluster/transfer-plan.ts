@@ -2,12 +2,14 @@
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { Bank } from '../../transfers/books.ts';
 import { accountKeys, drawOrder, type Order } from '../../transfers/orders.ts';
+import type { MailFaults } from './mail-faults.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface TransferParameters extends Pick<Bank, 'keys' | 'afterParking'> {
   readonly orders: number;
   readonly idleMs: number;
   readonly concurrency: number;
+  readonly mailFaults: MailFaults | null;
 }
 
 export interface PlannedOrder {
@@ -19,13 +21,15 @@ export interface PlannedOrder {
 
 const BURST_MS = 400;
 
-export function drawTransferParameters(random: Random, [least, most]: readonly [number, number]): TransferParameters {
+export function drawTransferParameters(random: Random, [least, most]: readonly [number, number], mailFaults: readonly (MailFaults | null)[] = [null]): TransferParameters {
   return {
     orders: least + random.below(most - least + 1),
     keys: accountKeys(random.pick([2, 3, 5])),
     idleMs: random.pick([20, 200, 2500, 2500]),
     concurrency: random.pick([1, 256, 256]),
-    afterParking: random.pick(['wait', 'wait', 'continue'] as const),
+    // Hosts that are killed often can get any message parked, and only `wait` keeps the order then.
+    afterParking: mailFaults[0] === null ? random.pick(['wait', 'wait', 'continue'] as const) : 'wait',
+    mailFaults: random.pick(mailFaults),
   };
 }
 
@@ -45,6 +49,8 @@ export function drawOrders(random: Random, { transfers, machines, busyMs }: Para
   });
 }
 
-export function describeTransfers({ orders, keys, idleMs, concurrency, afterParking }: TransferParameters): string {
-  return `${orders} orders for ${keys.length} accounts (idleMs ${idleMs}, concurrency ${concurrency}, afterParking ${afterParking})`;
+export function describeTransfers(parameters: TransferParameters): string {
+  const { orders, keys, idleMs, concurrency, afterParking, mailFaults } = parameters;
+  const faults = mailFaults === null ? '' : `, lost mail ${mailFaults.lostMail}, kills ${mailFaults.kills}`;
+  return `${orders} orders for ${keys.length} accounts (idleMs ${idleMs}, concurrency ${concurrency}, afterParking ${afterParking}${faults})`;
 }

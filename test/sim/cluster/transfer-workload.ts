@@ -1,4 +1,5 @@
 /** Hosts bank accounts on every node, moves money among them by messages, and checks the books (test/transfers). */
+import type { SqlQuery } from '../../../kv/actors/messages/open-transaction.ts';
 import type { Actors, Quorate } from '../../../kv/index.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { ACCOUNT_TYPE, hostAccounts, type Account } from '../../transfers/account.ts';
@@ -8,6 +9,7 @@ import { Teller, type Note } from '../../transfers/teller.ts';
 import { Violation } from '../invariants.ts';
 import { sleepOn } from './lock-callers.ts';
 import type { Await } from './lock-workload.ts';
+import { injectMailFaults } from './mail-faults.ts';
 import type { Plan } from './plan.ts';
 import type { PlannedOrder, TransferParameters } from './transfer-plan.ts';
 import type { Site, World } from './world.ts';
@@ -20,9 +22,23 @@ interface Instance {
   readonly ending: AbortController;
 }
 
+const INSERT = 'a simulated INSERT';
 const AUDIT_MS = 1000;
 /** Longer than the retention of events, idempotency keys and the results of calls. */
 const EXPIRY_MS = (7 * 24 + 1) * 3_600_000;
+
+/** Returns a SQL function whose transaction commits a little after its INSERT, in any mode. */
+function simulateTransactions(world: World, life: Incarnation, { node }: Quorate): SqlQuery {
+  const registers = world.system.registersAt(node.scheduler);
+  registers.insertStatement = () => INSERT;
+  return async (sql, values) => {
+    if (!sql.includes(INSERT)) return 1;
+    const [, key = '', bytes = ''] = values.map((value) => Buffer.from(value, 'base64').toString('latin1'));
+    await sleepOn(life, world.random.between(0, 30));
+    await registers.swap(key, 0, bytes);
+    return 1;
+  };
+}
 
 export class TransferWorkload {
   readonly counts = { appliedOrders: 0, refusedOrders: 0, unknownOrders: 0, seenEvents: 0, unparkedMessages: 0 };
@@ -117,7 +133,8 @@ export class TransferWorkload {
 
   async #host(life: Incarnation, quorate: Quorate, name: string): Promise<void> {
     const world = this.#world;
-    const { keys, idleMs, concurrency, afterParking } = this.#parameters;
+    const { keys, idleMs, concurrency, afterParking, mailFaults } = this.#parameters;
+    if (mailFaults !== null) injectMailFaults(world, life, quorate, mailFaults);
     const shared = { random: () => world.random.unit(), sleep: (ms: number) => sleepOn(life, ms) };
     const accounts = hostAccounts(
       { ...shared, library: world.system, fillerBytes: 0 },
@@ -128,6 +145,7 @@ export class TransferWorkload {
       name,
       host: life.machine.name,
       accounts,
+      transaction: simulateTransactions(world, life, quorate),
       note: (note) => this.#note(life, note),
     });
     const ending = new AbortController();
