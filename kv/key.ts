@@ -59,7 +59,11 @@ export function decodeKey(key: string): unknown {
 
 /** Encodes a value and checks its size. `root` names the value in the path of an error. */
 export function encodeValue(value: unknown, root = 'value'): Checked<string> {
-  return checked(root, value, () => storable(root, value, termToText(value, root, ENCODED_BYTES_MAX), decodeValue));
+  return checked(root, value, () => {
+    let decode: typeof decodeValue | null = null;
+    const encoded = termToText(value, root, ENCODED_BYTES_MAX, () => (decode = decodeValue));
+    return storable(root, value, encoded, decode);
+  });
 }
 
 /** Decodes the value of a cell into a new copy, which the caller may mutate. Returns null if the cell has no value. */
@@ -111,16 +115,16 @@ function tooLarge(root: string, given: unknown, bytes: number | string): Checked
 /** A term up to this size cannot exceed the decoder's limits, so it needs no trial decoding. */
 const ALWAYS_DECODABLE_BYTES = 16 * 1024;
 
-/** Checks that readers will be able to decode the term. It throws the decoder's error if they will not. */
+/** Checks that readers will be able to decode the term. It throws the decoder's error if they will not. Plain data needs no `decode`. */
 function storable(
   root: string,
   given: unknown,
   encoded: string,
-  decode: (encoded: string) => unknown,
+  decode: ((encoded: string) => unknown) | null,
 ): Checked<string> {
   const bytes = encoded.length;
   if (bytes > VALUE_BYTES_MAX) return tooLarge(root, given, bytes);
-  if (typeof given === 'object' && !ArrayBuffer.isView(given)) {
+  if (decode !== null && typeof given === 'object' && !ArrayBuffer.isView(given)) {
     if (bytes > ALWAYS_DECODABLE_BYTES) decode(encoded);
     if (hasTooManyPatterns(encoded))
       return invalid(

@@ -16,6 +16,8 @@ export interface Commit {
 }
 
 export interface ApplierHost {
+  /** The number of committed rows that are not in their registers. */
+  readonly unappliedCount: number;
   /** Resolves when the reads that have begun are over. A read must see the rows as they were when it began. */
   whenRead(): Promise<unknown>;
   /** The register of the row has its committed value. */
@@ -31,11 +33,12 @@ interface Write {
 }
 
 /** A log with more entries or bytes than this is applied until it has only `KEPT` of them. */
-const ENTRIES_DUE: number = (5 * SLOTS) / 8;
-const BYTES_DUE: number = 2 << 20;
-const KEPT = 0.6;
+const ENTRIES_DUE: number = (3 * SLOTS) / 4;
+const BYTES_DUE: number = 4 << 20;
+const KEPT = 0.7;
 /** Commits wait while the log is larger. This bounds the time of a takeover, and the memory of a host. */
 const BYTES_MAX: number = 8 << 20;
+const ROWS_MAX = 8000;
 const ROWS_PER_BATCH = 1000;
 const BYTES_PER_BATCH: number = 2 << 20;
 
@@ -63,7 +66,7 @@ export class Applier {
 
   /** Whether a commit of this many entries may begin. */
   hasRoom(entries: number): boolean {
-    return this.#log.freeSlots >= entries && this.#bytes <= BYTES_MAX;
+    return this.#log.freeSlots >= entries && this.#bytes <= BYTES_MAX && this.#host.unappliedCount <= ROWS_MAX;
   }
 
   add(commit: Commit): void {
@@ -71,8 +74,9 @@ export class Applier {
     this.#bytes += commit.bytes;
     this.#end = commit.next;
     const first = (this.#commits[0] as Commit).entry;
-    if (this.#isRunning || (commit.next - first <= ENTRIES_DUE && this.#bytes <= BYTES_DUE)) return;
-    void this.applyOlder();
+    const isDue =
+      commit.next - first > ENTRIES_DUE || this.#bytes > BYTES_DUE || this.#host.unappliedCount > ROWS_MAX / 2;
+    if (isDue && !this.#isRunning) void this.applyOlder();
   }
 
   /** Resolves when the header has been written next. */
@@ -80,7 +84,8 @@ export class Applier {
     let bytes = 0;
     const isOlder = (commit: Commit): boolean =>
       (bytes += commit.bytes) > KEPT * BYTES_DUE || this.#end - commit.entry > KEPT * ENTRIES_DUE;
-    return this.#applyUntil(this.#commits.findLast(isOlder)?.next ?? this.#end);
+    const older = this.#commits.findLast(isOlder) ?? this.#commits[Math.floor((1 - KEPT) * this.#commits.length)];
+    return this.#applyUntil(older?.next ?? this.#end);
   }
 
   /** Resolves when all commits so far have been applied, and the header says so. */

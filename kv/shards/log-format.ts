@@ -13,7 +13,7 @@ import { beyond, type Row } from './pages.ts';
 import { Table } from './table.ts';
 
 export const LOGS = '$log';
-export const SLOTS = 128;
+export const SLOTS = 256;
 
 /** Only an entry with a single row is larger. */
 const ENTRY_BYTES = 768 * 1024;

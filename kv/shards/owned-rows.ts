@@ -37,6 +37,7 @@ export class OwnedRows implements RowSource, ApplierHost {
   /** The number of the open group, and of the last one that is durable. */
   group = 1;
   durable = 0;
+  unappliedCount: number;
   /** Called when the open group is about to close. It may still get changes. */
   beforeClose: (() => void) | null = null;
   afterCommit: ((changes: readonly Row<string | null>[]) => void) | null = null;
@@ -63,12 +64,18 @@ export class OwnedRows implements RowSource, ApplierHost {
     const rows = Array.from(inherited, ([key, value]) =>
       Object.assign(this.#unapplied.add(key, false), { value, committed: value, entry }),
     );
+    this.unappliedCount = rows.length;
     this.#applier.add({ entry, next: log.next, bytes: 0, rows });
   }
 
   /** The group of the latest change. */
   get latest(): number {
     return this.#open.bytes > 0 ? this.group : this.group - 1;
+  }
+
+  /** It increases for as long as the store accepts writes. */
+  get progress(): number {
+    return this.#log.next + this.#log.header.batch;
   }
 
   /** Whether new work should wait for a commit. */
@@ -147,6 +154,7 @@ export class OwnedRows implements RowSource, ApplierHost {
 
   onApplied(row: UnappliedRow): void {
     row.committed = undefined;
+    this.unappliedCount -= 1;
     if (row.group <= this.durable) this.#unapplied.remove(row);
   }
 
@@ -206,6 +214,7 @@ export class OwnedRows implements RowSource, ApplierHost {
   #onCommitted(entry: number, rows: readonly UnappliedRow[], changes: readonly Row<string | null>[]): void {
     this.durable += 1;
     for (const [i, row] of rows.entries()) {
+      if (row.committed === undefined) this.unappliedCount += 1;
       row.committed = (changes[i] as Row<string | null>)[1];
       row.entry = entry;
       if (row.committed === null && row.isNew) this.onApplied(row);

@@ -56,6 +56,8 @@ export class TermWriter extends ByteWriter {
   readonly canonical: boolean;
   /** Writes -0 as 0, and keeps bytes distinct from strings even in canonical mode. */
   asKey = false;
+  /** Cleared by a deep or huge term, and by every value other than a primitive, an array or a plain object. */
+  isPlain = true;
   /** How much more memory the current term may take once it is decoded. Only `term` sets a limit. */
   #memoryLeft = Infinity;
 
@@ -98,6 +100,7 @@ export class TermWriter extends ByteWriter {
   #checkedTerm(value: unknown, root: string, start: number): void {
     try {
       this.#memoryLeft = 2 * TERM_BYTES_MAX;
+      this.isPlain = false;
       this.value(value, DEPTH_MAX);
     } catch (error) {
       this.position = start;
@@ -136,16 +139,19 @@ export class TermWriter extends ByteWriter {
 }
 
 function writeObject(writer: TermWriter, value: object, left: number): void {
-  if (isAtom(value)) return writeAtom(writer, value);
+  if (isAtom(value)) return ((writer.isPlain = false), writeAtom(writer, value));
   if (Array.isArray(value)) {
     if (left === 0) throw NEEDS_CHECK;
     writer.assertRoom(value.length);
     writer.spend(OBJECT_BYTES + ELEMENT_BYTES * value.length);
-    return value instanceof Tuple ? writeTuple(writer, value, left) : writeList(writer, value, left);
+    if (!(value instanceof Tuple)) return writeList(writer, value, left);
+    writer.isPlain = false;
+    return writeTuple(writer, value, left);
   }
+  if (Object.getPrototypeOf(value) === Object.prototype) return writeFields(writer, value, left, false);
+  writer.isPlain = false;
   if (isPid(value)) return writePid(writer, value);
   if (isRef(value)) return writeRef(writer, value);
-  if (Object.getPrototypeOf(value) === Object.prototype) return writeFields(writer, value, left, false);
   if (isStruct(value)) return writeFields(writer, value, left, true);
   writeKind(writer, value, left);
 }

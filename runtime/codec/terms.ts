@@ -42,18 +42,26 @@ let reading: Buffer = Buffer.allocUnsafeSlow(4096);
 
 /**
  * Encodes a term, without the version byte, as a string with one character (U+0000 to U+00FF) per byte. Such a string
- * is as compact as bytes, is immutable, and is a single object for the garbage collector.
+ * is as compact as bytes, is immutable, and is a single object for the garbage collector. `check` is called unless the
+ * term is plain data, of which a few megabytes cannot exceed the limits of the decoder.
  *
  * @throws `not_sendable`, or `TOO_LARGE` if the encoding exceeds roughly `bytesMax`.
  */
-export function termToText(value: unknown, root = 'term', bytesMax: number = Infinity): string {
+export function termToText(
+  value: unknown,
+  root = 'term',
+  bytesMax: number = Infinity,
+  check?: (text: string) => void,
+): string {
   const writer = writing ?? new TermWriter(512);
   writing = null; // A getter in the value may call this function again.
   writer.position = 0;
   writer.bytesMax = bytesMax;
+  writer.isPlain = true;
   writer.term(value, root);
   const text = readLatin1(writer.buffer, 0, writer.position);
   if (writer.buffer.length <= TEXT_BYTES_KEPT_MAX) writing = writer;
+  if (!writer.isPlain) check?.(text);
   return text;
 }
 

@@ -35,6 +35,8 @@ export interface ActivationHost {
   send(outgoing: Outgoing): void;
   /** Returns whether actors must wait for a commit. If so, it resumes the turns afterward. */
   holdsBack(turns: Turns): boolean;
+  /** The calls that have arrived together then run without other code between them, which saves checking the state. */
+  resumeSoon(turns: Turns): void;
   onTaskDue(): void;
   onEnded(activation: Activation): void;
 }
@@ -112,7 +114,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
     if (method === REPAIR) this.#interruptIfDiscarded(call);
     if (call.idempotencyKey !== undefined) this.runner.keys.prefetch(call);
     this.turns.calls.add(call);
-    this.turns.resume();
+    if (!this.turns.isTaken) this.#host.resumeSoon(this.turns);
   }
 
   findQueued(matches: (call: ActorCall) => boolean): ActorCall | undefined {

@@ -44,6 +44,7 @@ export class Engine implements ActivationHost {
   readonly #mailboxes: Mailboxes;
   /** By the number of the schedule. */
   readonly #dispatchers = new Map<number, Dispatcher>();
+  readonly #resuming: Turns[] = [];
   readonly #heldBack = new Set<Turns>();
 
   constructor(host: EngineHost, owner: ShardOwner) {
@@ -156,6 +157,14 @@ export class Engine implements ActivationHost {
     if (isFull) this.#heldBack.add(turns);
     return isFull;
   }
+
+  resumeSoon(turns: Turns): void {
+    if (this.#resuming.push(turns) === 1) this.at.env.defer(this.#resumeAll);
+  }
+
+  readonly #resumeAll = (): void => {
+    for (const turns of this.#resuming.splice(0)) turns.resume();
+  };
 
   onTaskDue(): void {
     this.#dispatchers.get(SCHEDULES.tasks)?.dispatchSoon();

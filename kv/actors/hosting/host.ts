@@ -29,7 +29,7 @@ export interface LocalType {
 }
 
 const RESTART_MS = 200;
-/** A stopping host waits this long for a step that needs the store. Its shards are then recovered as after a crash. */
+/** A stopping host waits this long for a store that does not answer. Its shards are then recovered as after a crash. */
 const STORE_MS = 3000;
 const STOP_POLL_MS = 100;
 
@@ -157,11 +157,13 @@ class Host implements PlacedHost, ServingHost {
     if (this.process.alive) innerOf(this.process).end(Exit.shutdown);
   }
 
-  #endIfStoreIsSilent(): void {
-    const { env } = this.at;
+  #endIfStoreIsSilent(before?: number, sinceMs = this.at.env.now()): void {
+    const [{ env }, { engine, waitsSinceMs }] = [this.at, this.placement];
+    const progress = engine?.owner.rows.progress;
+    const silentSinceMs = progress === before ? sinceMs : env.now();
     if (!this.process.alive) return;
-    if (env.now() > this.placement.waitsSinceMs + STORE_MS) innerOf(this.process).end(Exit.shutdown);
-    else env.setTimer(STOP_POLL_MS, () => this.#endIfStoreIsSilent(), true);
+    if (env.now() > Math.max(waitsSinceMs, silentSinceMs) + STORE_MS) innerOf(this.process).end(Exit.shutdown);
+    else env.setTimer(STOP_POLL_MS, () => this.#endIfStoreIsSilent(progress, silentSinceMs), true);
   }
 
   readonly #onRoutesChanged = (): void => {

@@ -38,9 +38,13 @@ export type Parcel = readonly [position: string, key: string, isDelayed: boolean
 /** The ids of the streams of logs begin with this. Other streams have random ids in hexadecimal. */
 export const LOG_STREAM = 'L';
 
-export function encodeMessage({ id, method, args, sentMs, ...others }: Message): string {
-  const given = Object.entries(others).filter(([, value]) => value !== undefined);
-  const rest = given.length === 0 ? null : termToText(Object.fromEntries(given));
+const OPTIONAL = ['idempotencyKey', 'trace', 'attempts', 'retryMs', 'starts', 'awaitsDeployMs', 'isStarted'] as const;
+
+export function encodeMessage(message: Message): string {
+  const { id, method, args, sentMs } = message;
+  let others: Record<string, unknown> | null = null;
+  for (const name of OPTIONAL) if (message[name] !== undefined) (others ??= {})[name] = message[name];
+  const rest = others && termToText(others);
   return sortable(Math.max(0, Math.floor(sentMs))) + field(id) + field(bytesOfText(method)) + field(args) + field(rest);
 }
 

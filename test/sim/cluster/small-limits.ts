@@ -41,7 +41,7 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/coordination/lock-server/lock-table', 'OPERATIONS_MAX', '128', 3),
   limit('kv/coordination/lock-server/server', 'SWEEP_AFTER_MS', '60_000', 1000),
   limit('kv/coordination/leases/lease-watcher', 'DISCOVER_MS', '60_000', 2000),
-  limit('kv/shards/log-format', 'SLOTS', '128', 8),
+  limit('kv/shards/log-format', 'SLOTS', '256', 8),
   limit('kv/shards/log-format', 'ENTRY_BYTES', '768 * 1024', 3000),
   limit('kv/shards/applier', 'ROWS_PER_BATCH', '1000', 24),
   limit('kv/shards/owned-rows', 'GROUP_BYTES', '512 * 1024', 2000),
