@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import type { ThreadRegisters } from '../../../kv/backends/thread-registers.ts';
 import { actorMetricsAt } from '../../../kv/actors/hosting/host.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { MAILBOXES } from '../../../kv/shards/mailboxes.ts';
@@ -73,7 +74,7 @@ test('sends whose transactions were rolled back are forgotten within seconds', (
     setFlagsFromString('--expose-gc');
     const collectGarbage = runInNewContext('gc') as () => void;
     const usedBytes = (): number => (collectGarbage(), process.memoryUsage().heapUsed + process.memoryUsage().external);
-    t.mock.method(registers, 'insertStatement', () => 'INSERT');
+    t.mock.method(registers as ThreadRegisters, 'insertStatement', () => 'INSERT');
     const before = usedBytes();
     // The statement reports one row, which never appears.
     const sender = subjects.send('a', { transaction: () => Promise.resolve(1) });
