@@ -49,6 +49,22 @@ test('the books report a lost call, a lost message and a message without a debit
   assert.deepEqual(check(debits('x'), credits('x', 'y')), ['y has only a credit']);
 });
 
+test('the books reject a send that overtakes a transaction which had committed before it began', () => {
+  const entries = credits('y', 'x').map((entry) => ({ ...entry, from: null }));
+  const [[yBegan, yEnded], [xBegan, xEnded]] = entries.map((one): [Note, Note] => {
+    const order = { action: one.id === 'x' ? 'sendInTransaction' : 'send', payment: one } as const;
+    return [
+      { kind: 'began', attempt: one.id, teller: 'teller', order },
+      { kind: 'ended', attempt: one.id, outcome: 'applied' },
+    ];
+  }) as [[Note, Note], [Note, Note]];
+  const events = entries.map((entry): Note => ({ kind: 'event', host: 'host', key: 'b', cursor: '', entry }));
+  const checkAfter = (...notes: Note[]): string[] =>
+    checkBooks(BANK, [...notes, ...events], [statementOf([]), statementOf(entries)]);
+  assert.deepEqual(checkAfter(xBegan, yBegan, xEnded, yEnded), []);
+  assert.throws(() => checkAfter(xBegan, xEnded, yBegan, yEnded), /y has overtaken x/);
+});
+
 test('the books reject duplicates, overtaking, refused entries, wrong sums and wrong or stale statements', () => {
   const [a, b] = [debits('x', 'y'), credits('x', 'y')];
   const read = (statement: Statement): string[] => check(a, b, 'applied', attempt('read', 'applied', statement));

@@ -107,6 +107,11 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     "? 'owner-after-mailbox'",
     "? 'owner'",
   ]),
+  control('entries-by-first', 'an entry is named by its last position', MAIL, [
+    'messages/courier',
+    'parcels.at(-1)?.[0]',
+    'parcels[0]?.[0]',
+  ]),
   control('counts-drift', "a shard's row changes in the same commit as the heads", MAIL, [
     'storage/record-store',
     'record.counted = counts;',

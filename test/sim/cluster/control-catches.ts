@@ -91,6 +91,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'outbox-not-recovered': by(1, /has only a debit|the row "o/),
   'taken-forgotten': by(1, BOOKED_TWICE),
   'transaction-overtaken': by(1, OVERTAKEN),
+  'entries-by-first': by(7, OVERTAKEN),
   'counts-drift': by(1, /the counts of shard/),
 
   'log-epoch-unchecked': by(1, LOST_ROWS),
