@@ -9,7 +9,7 @@ function control(name: string, rule: string, scenario: string, ...patches: Patch
 }
 
 export const SHARD_CONTROLS: readonly ClusterControl[] = [
-  control('epoch-unchecked', 'a host does not take a header that has a higher epoch', 'takeovers', [
+  control('epoch-unchecked', 'a host does not take a header that has a higher epoch', 'opens', [
     'redo-log',
     'epoch > this.#epoch',
     'false',
@@ -19,7 +19,7 @@ export const SHARD_CONTROLS: readonly ClusterControl[] = [
     'this.freeSlots === 0',
     'true',
   ]),
-  control('opens-unchecked', 'the header is written again after the seal', 'takeovers', [
+  control('opens-unchecked', 'the header is written again after the seal', 'opens', [
     'redo-log',
     'await this.announce(this.header.from, false);',
     '',
@@ -34,17 +34,17 @@ export const SHARD_CONTROLS: readonly ClusterControl[] = [
     'this.header.from + SLOTS - this.next',
     'SLOTS',
   ]),
-  control('parts-count', 'a commit counts only if its last entry exists', 'takeovers', [
+  control('parts-count', 'a commit counts only if its last entry exists', 'parts', [
     'log-format',
     'one[MARK_AT] === LAST',
     'true',
   ]),
-  control('commits-after-parts', 'the header passes an incomplete commit before a new owner commits', 'takeovers', [
+  control('commits-after-parts', 'the header passes an incomplete commit before a new owner commits', 'parts', [
     'shard-owner',
     'this.rows = new OwnedRows(this, log, inherited);',
     'return void (this.rows = new OwnedRows(this, log, inherited));',
   ]),
-  control('passes-parts', 'the header does not pass a commit in progress', 'takeovers', [
+  control('passes-parts', 'the header does not pass a commit in progress', 'parts', [
     'applier',
     '?.entry ?? this.#end,',
     '?.entry ?? log.next,',
@@ -59,17 +59,17 @@ export const SHARD_CONTROLS: readonly ClusterControl[] = [
     'log.announce(this.#commits[0]',
     'log.announce(this.#commits.find(({ rows }) => !batch.some(({ row }) => row === rows[0]))',
   ]),
-  control('not-voided', "the former owner's batch is voided", 'takeovers', [
+  control('not-voided', "the former owner's batch is voided", 'batches', [
     'redo-log',
     'isApplying ? [...voided, batch] : voided',
     'voided',
   ]),
-  control('voided-dropped', 'a second takeover keeps the voided batches of the header', 'takeovers', [
+  control('voided-dropped', 'a second takeover keeps the voided batches of the header', 'batches', [
     'redo-log',
     'isApplying ? [...voided, batch] : voided',
     'isApplying ? [batch] : []',
   ]),
-  control('deletion-skipped', 'a deletion needs no write only if the row has never been in a batch', 'takeovers', [
+  control('deletion-skipped', 'a deletion needs no write only if the row has never been in a batch', 'readers', [
     'applier',
     'row.isNew = false;',
     '',
@@ -84,7 +84,7 @@ export const SHARD_CONTROLS: readonly ClusterControl[] = [
     'this.#logIn(map) === FREE ? null : change(map)',
     'change(map)',
   ]),
-  control('applies-under-read', "a batch waits for the owner's reads that began before it", 'takeovers', [
+  control('applies-under-read', "a batch waits for the owner's reads that began before it", 'readers', [
     'applier',
     'this.#host.whenRead()',
     'null',

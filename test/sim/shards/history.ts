@@ -57,15 +57,18 @@ export class ShardHistory {
     this.committed = newer;
   }
 
-  /** Checks the rows that a new owner has found, and returns their state. */
-  onInherited(rows: ReadonlyMap<string, string>): State {
-    const state = this.#states[Number(rows.get(this.idKey) ?? 0)] as State;
+  stateOf(rows: ReadonlyMap<string, string>): State {
+    return this.#states[Number(rows.get(this.idKey) ?? 0)] as State;
+  }
+
+  /** Checks the rows that a new owner has found. */
+  onInherited(rows: ReadonlyMap<string, string>): void {
+    const state = this.stateOf(rows);
     if (state.depth < this.committed.depth)
       throw new Violation(`a commit was lost: a new owner found transaction ${state.id}, not ${this.committed.id}`);
     if (!isDeepStrictEqual(rows, state.rows))
       throw new Violation(`wrong rows: a new owner found ${show([...rows])}, not ${show([...state.rows].sort())}`);
     this.onCommitted(state);
-    return state;
   }
 
   /** The reads must be given in the order in which they end. */

@@ -101,7 +101,7 @@ export class Host implements ShardHost {
     const id = String(history.nextId);
     const keys = new Set(Array.from({ length: random.below(4) }, () => random.pick(world.keys[shard] as string[])));
     keys.delete(history.idKey);
-    const changes = Array.from(keys, (key): Change => [key, random.pick([null, null, id, id, id + PADDING])]);
+    const changes = Array.from(keys, (key): Change => [key, random.pick([null, null, id, id + PADDING])]);
     changes.splice(random.below(changes.length + 1), 0, [history.idKey, id]);
     for (const [key, value] of changes) rows.set(key, value, !served.state.rows.has(key) && random.chance(0.7));
     const state = (served.state = history.extend(served.state, changes, world.clock.nowMs));
@@ -131,11 +131,11 @@ export class Host implements ShardHost {
     for (const shard of owner.shards.filter((one) => !this.#shards.has(one))) {
       const range = { from: String(shard), to: String(shard + 1) };
       const rows = new Map(await listRows(owner.rows.page, { range, limit: 100 }));
-      if (!this.hasLease) continue;
+      const history = world.histories[shard] as ShardHistory;
       world.counts.acquisitions += 1;
       world.note(this.#life, 'has acquired', `${shard}: ${show([...rows])}`);
-      const state = (world.histories[shard] as ShardHistory).onInherited(rows);
-      this.#shards.set(shard, { state, epoch: owner.map.epoch });
+      if (this.hasLease) history.onInherited(rows);
+      this.#shards.set(shard, { state: history.stateOf(rows), epoch: owner.map.epoch });
     }
   }
 

@@ -5,6 +5,7 @@
 import {
   isAtVersion,
   MISSING,
+  prefixOf,
   type ListedRegister,
   type Page,
   type PageOptions,
@@ -14,8 +15,16 @@ import {
   type Swapped,
 } from '../../../kv/backends/registers.ts';
 import { rangeAfter, sortKeyOf, type KeyRange } from '../../../kv/order.ts';
+import { SORTABLE_BYTES } from '../../../kv/shards/bytes.ts';
+import { ROWS } from '../../../kv/shards/stored-rows.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import type { ShardWorld } from './world.ts';
+
+/** What a request is for: opening a log, a part of a commit that has more, a row of a batch, or reading rows. */
+export type Step = 'open' | 'part' | 'apply' | 'read' | 'other';
+
+const ROW_KEYS = prefixOf(ROWS);
+const isPart = (bytes: string | null): boolean => bytes?.[2 * SORTABLE_BYTES] === '+';
 
 export class RegisterStore {
   readonly #registers = new Map<string, { readonly sortKey: string; state: RegisterState }>();
@@ -68,12 +77,13 @@ export class FaultyRegisters implements Registers {
   }
 
   read(key: string): Promise<RegisterState> {
-    return this.#request(() => this.#world.store.read(key));
+    return this.#request(key.startsWith(ROW_KEYS) ? 'read' : 'open', () => this.#world.store.read(key));
   }
 
   page(range: KeyRange, limit: number, options: PageOptions = {}): Promise<Page> {
     const { random, store } = this.#world;
-    return this.#request(() => store.page(range, Math.min(limit, random.pick([1, 3, limit, limit])), options));
+    const step = options.valueBytes === SORTABLE_BYTES ? 'open' : 'read';
+    return this.#request(step, () => store.page(range, Math.min(limit, random.pick([1, 3, limit, limit])), options));
   }
 
   swap(key: string, version: number, bytes: string | null): Promise<Swapped> {
@@ -85,7 +95,7 @@ export class FaultyRegisters implements Registers {
       world.note(this.#life, swapped.isWritten ? 'writes' : 'fails to write', JSON.stringify(detail));
       return swapped;
     };
-    return this.#request(() => {
+    return this.#request(key.startsWith(ROW_KEYS) ? 'apply' : isPart(bytes) ? 'part' : 'other', () => {
       if (!world.injects('errors')) return write();
       const before = this.#writes.get(key);
       if (world.random.chance(0.5)) write();
@@ -102,19 +112,19 @@ export class FaultyRegisters implements Registers {
     return this.#error('not-applied');
   }
 
-  #request<T>(run: () => T | Error): Promise<T> {
+  #request<T>(step: Step, run: () => T | Error): Promise<T> {
     const world = this.#world;
     return new Promise((resolve, reject) =>
-      world.clock.after(this.#drawDelayMs(), () => {
+      world.clock.after(this.#drawDelayMs(step), () => {
         const result = world.injects('errors', 0.3) ? this.#error('not-applied') : run();
-        this.#life.after(this.#drawDelayMs(), '', () => (result instanceof Error ? reject(result) : resolve(result)));
+        this.#life.after(this.#drawDelayMs(step), '', () => (result instanceof Error ? reject(result) : resolve(result)));
       }),
     );
   }
 
-  #drawDelayMs(): number {
+  #drawDelayMs(step: Step): number {
     const world = this.#world;
-    if (!world.injects('stalls')) return world.random.between(0, world.random.pick([1, 1, 1, 10]));
+    if (!world.injects('stalls', world.spec.weights?.[step])) return world.random.between(0, world.random.pick([1, 1, 1, 10]));
     this.#onStall();
     return world.drawStallMs();
   }

@@ -18,20 +18,18 @@ const HOSTS = 2;
 
 class Run {
   readonly world: ShardWorld;
-  readonly #spec: ShardSpec;
   readonly #hosts = new Map<Pid, Host>();
   #isHealed = false;
   #readers = 0;
 
-  constructor(world: ShardWorld, spec: ShardSpec) {
+  constructor(world: ShardWorld) {
     this.world = world;
-    this.#spec = spec;
   }
 
   async go(): Promise<void> {
     const { world } = this;
     this.#startHosts();
-    for (; this.#readers < this.#spec.readers; this.#readers++) this.#keepReading().catch(world.fail);
+    for (; this.#readers < world.spec.readers; this.#readers++) this.#keepReading().catch(world.fail);
     await this.#until(BUSY_MS, () => false);
     this.#isHealed = true;
     world.rates.errors = world.rates.stalls = 0;
@@ -70,7 +68,7 @@ class Run {
     const wanted = this.#isHealed ? 0 : HOSTS;
     if (former === undefined && [...this.#hosts.values()].filter(({ hasLease }) => hasLease).length >= wanted) return;
     const host = this.#addHost();
-    host.run(former, this.#isHealed ? 0 : random.pick(this.#spec.steps)).catch((error: unknown) => host.fail(error));
+    host.run(former, this.#isHealed ? 0 : random.pick(this.world.spec.steps)).catch((error: unknown) => host.fail(error));
   }
 
   async #keepReading(): Promise<void> {
@@ -121,6 +119,6 @@ export async function runShards(
   const world = new ShardWorld(system, seed, spec, print);
   const { keys, rates, counts, journal } = world;
   const parameters = `${keys.length} shards of ${keys[0]?.length} rows, errors ${rates.errors}, stalls ${rates.stalls}`;
-  const violation = await new Run(world, spec).go().then(() => null, violationOf);
+  const violation = await new Run(world).go().then(() => null, violationOf);
   return { violation, parameters, counts, events: journal.events, digest: journal.digest };
 }

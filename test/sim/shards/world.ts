@@ -7,7 +7,7 @@ import { Random } from '../../../kv/tools/testing/random.ts';
 import { VirtualClock } from '../../../kv/tools/testing/virtual-clock.ts';
 import type { System } from '../cluster/system.ts';
 import { ShardHistory } from './history.ts';
-import { FaultyRegisters, RegisterStore } from './registers.ts';
+import { FaultyRegisters, RegisterStore, type Step } from './registers.ts';
 
 export const TYPE = 'rows';
 
@@ -22,10 +22,13 @@ export interface ShardSpec {
   /** The possible numbers of steps after which a host leaves or is suspected. */
   readonly steps: readonly number[];
   readonly readers: number;
+  /** How much more often the requests of a step are very late. */
+  readonly weights?: Partial<Record<Step, number>>;
 }
 
 export class ShardWorld {
   readonly system: System;
+  readonly spec: ShardSpec;
   readonly random: Random;
   readonly journal: Journal;
   readonly clock: VirtualClock = new VirtualClock();
@@ -41,10 +44,11 @@ export class ShardWorld {
   constructor(system: System, seed: number, spec: ShardSpec, print: ((line: string) => void) | null) {
     const random = (this.random = new Random(seed));
     this.system = system;
+    this.spec = spec;
     this.journal = new Journal(print);
     this.rates = { errors: random.pick(spec.errors), stalls: random.pick(spec.stalls) };
     this.histories = Array.from({ length: random.pick([1, 1, 2, 3]) }, (_, shard) => new ShardHistory(`${shard}id`));
-    const names = NAMES.slice(0, random.pick([2, 4, 8, 8]));
+    const names = NAMES.slice(0, random.pick([4, 8, 8]));
     this.keys = this.histories.map((_, shard) => [...names, 'id'].map((name) => shard + name).sort());
   }
 
