@@ -41,18 +41,11 @@
 #ifndef READERS
 #define READERS 0
 #endif
-/*
- * A host must check that it has no successor after it has learned the versions of the slots. With 0, it reads the
- * header again. With 1, it always changes the map, and then the header needs no check of its epoch.
- */
-#ifndef FENCE_BY_MAP
-#define FENCE_BY_MAP 0
-#endif
 
-mtype = { EPOCH_CHECK, SEAL, SECOND_CHECK, KNOWN_VERSION, ENTRY_EPOCH, RING_SPACE, LAST_MARK, FIRST_MARK, KEEP_PARTS };
+mtype = { EPOCH_CHECK, SEAL, SECOND_CHECK, KNOWN_VERSION, ENTRY_EPOCH, RING_SPACE, LAST_MARK, CATCH_UP, KEEP_PARTS };
 mtype = { VERSION_FIRST, CONFIRM_FIRST, NO_REPEAT, VOID, KEEP_VOIDED, PUBLISH_FIRST, REWRITE, APPLY_FIRST, HOST_CHECK };
-mtype = { OVERTAKEN, MAP_CHECK, SAME_MAP };
-mtype = { WRAPPED, LATE_CREATION, DROPPED_PART, MOVED, REACQUIRED, READ_FROM_LOG };
+mtype = { FULL_RING, LATER_ENTRY, EMPTY_APPLIED, HEADER_BEFORE, HEADER_AFTER, MAP_CHECK };
+mtype = { WRAPPED, LATE_CREATION, DROPPED_PART, MOVED, REACQUIRED, READ_FROM_LOG, EMPTIED, UNSEALED };
 mtype = { TAKEN, SCANNING, SEALING, SEALED, OPENED, SERVING, WRITTEN, AT_ZERO, AT_CURRENT, AT_ANY };
 #ifndef OFF
 #define OFF 0
@@ -66,8 +59,8 @@ mtype = { TAKEN, SCANNING, SEALING, SEALED, OPENED, SERVING, WRITTEN, AT_ZERO, A
 #define only(member) (1 << (member))
 #define eachRow for (r : 0 .. ROWS - 1)
 
-/* Entries are numbered from 1. The value 0 is a deletion or a missing row. */
-typedef Entry { byte number, epoch, row, value; bool isFirst, isLast }
+/* Entries are numbered from 1, and an empty slot has the number 0. The value 0 is a deletion or a missing row. */
+typedef Entry { byte number, epoch, row, value; bool isLast }
 /* The unapplied rows, the entries that wrote them, and the first part of an incomplete commit. */
 typedef Overlay { byte value[ROWS], number[ROWS], partNumber, partRow, partValue }
 
@@ -101,8 +94,6 @@ inline dropPart() { rows.partNumber = 0; rows.partRow = 0; rows.partValue = 0 }
 
 /* Adds the entry `next` to the unapplied rows. */
 inline replay() {
-  reached(DROPPED_PART, slot.isFirst && rows.partNumber);
-  if :: slot.isFirst && !isOff(FIRST_MARK) -> dropPart() :: else fi;
   if
   :: slot.isLast || isOff(LAST_MARK) ->
        if :: rows.partNumber -> put(rows.partNumber, rows.partRow, rows.partValue); dropPart() :: else fi;
@@ -117,7 +108,13 @@ inline open() {
   for (i : 1 .. SLOTS - 1) { knownBy[at(next + i)] = knownBy[at(next + i)] | only(me) };
   eachRow { if :: isOff(REWRITE) && rows.value[r] == stored[r] && !has(myVoided, stamp[r]) -> put(0, r, 0) :: else fi };
   openedBy[log] = (openedBy[log] > me -> openedBy[log] : me);
+  reached(DROPPED_PART, rows.partNumber);
   dropPart(); r = 0; i = 0; printf("host %d has opened the log\n", me)
+}
+
+inline emptySlot(n) {
+  slots[at(n)].number = 0; slots[at(n)].epoch = 0; slots[at(n)].row = 0; slots[at(n)].value = 0;
+  slots[at(n)].isLast = false; knownBy[at(n)] = only(me)
 }
 
 inline publish() { voided = voided | myVoided; changeMap() }
@@ -135,14 +132,14 @@ inline writeEntry(changed, content, last) {
        assert(openedBy[log] <= me);
        reached(WRAPPED, next > SLOTS); reached(MOVED, log > 0 && committed[changed]);
        slot.number = next; slot.epoch = me; slot.row = changed; slot.value = content;
-       slot.isFirst = !rows.partNumber; slot.isLast = last; knownBy[at(next)] = only(me); written++;
+       slot.isLast = last; knownBy[at(next)] = only(me); written++;
        if :: last && rows.partNumber -> commit(rows.partRow, rows.partValue) :: else fi;
        if :: last -> commit(changed, content) :: else fi;
        phase = WRITTEN
   :: else ->
        if
        :: isOff(ENTRY_EPOCH) && slot.number == next && slot.row == changed && slot.value == content &&
-          slot.isFirst == !rows.partNumber && slot.isLast == last -> phase = WRITTEN
+          slot.isLast == last -> phase = WRITTEN
        :: else
        fi
   fi
@@ -174,19 +171,20 @@ inline swapHeader() {
     :: else
     fi
   };
-  header[log].from = from; isCopyConfirmed = copy > 0; r = 0;
+  header[log].from = from; isCaughtUp = isCaughtUp || from == next; isCopyConfirmed = copy > 0; r = 0;
   printf("host %d swaps the header: from %d\n", me, from)
 }
 
 #define holdsHeader (header[log].epoch == me)
 #define isHost (hostOf[log] == me || isOff(HOST_CHECK))
 #define isOpen (phase == SERVING || phase == WRITTEN)
+#define isRingFull (next >= from + SLOTS)
 #define isBatchDone (!expected[(me - 1) * ROWS] && !expected[me * ROWS - 1])
 
 active [HOSTS] proctype host() {
   byte me = _pid + 1, log, next, from, myVoided, copy, r, i;
   mtype phase;
-  bool owns, isCopyConfirmed;
+  bool owns, isCaughtUp, isCopyConfirmed;
   Overlay rows, batch;
 end:
   do
@@ -195,7 +193,7 @@ end:
        phase = TAKEN; printf("host %d takes log %d\n", me, log) }
 
   /* Opening: swap the header, read the entries, seal the next slot, check the header, publish the voided stamps. */
-  :: d_step { phase == TAKEN && (header[log].epoch < me || isOff(EPOCH_CHECK) || FENCE_BY_MAP) ->
+  :: d_step { phase == TAKEN && (header[log].epoch < me || isOff(EPOCH_CHECK)) ->
        if :: isOff(KEEP_VOIDED) -> header[log].voided = 0 :: else fi;
        if
        :: header[log].applying && !isOff(VOID) -> header[log].voided = header[log].voided | only(header[log].applying)
@@ -204,19 +202,20 @@ end:
        header[log].epoch = me; header[log].applying = 0; myVoided = myVoided | header[log].voided;
        from = header[log].from; next = from; phase = SCANNING; printf("host %d claims the header\n", me) }
   :: d_step { phase == SCANNING && slot.number == next -> replay() }
-  :: d_step { phase == SCANNING && slot.number != next ->
-       knownBy[at(next)] = knownBy[at(next)] | only(me); phase = (isOff(SEAL) -> SEALED : SEALING) }
+  :: d_step { phase == SCANNING && slot.number != next && (slot.number < next || isRingFull || isOff(LATER_ENTRY)) ->
+       reached(UNSEALED, isRingFull);
+       knownBy[at(next)] = knownBy[at(next)] | only(me);
+       phase = (isOff(SEAL) || (isRingFull && !isOff(FULL_RING)) -> SEALED : SEALING) }
   :: d_step { phase == SEALING && !has(knownBy[at(next)], me) -> phase = SCANNING }
   :: d_step { phase == SEALING && has(knownBy[at(next)], me) ->
-       knownBy[at(next)] = only(me); phase = SEALED; printf("host %d seals entry %d\n", me, next) }
-  :: d_step { phase == SEALED && !FENCE_BY_MAP && (holdsHeader || isOff(SECOND_CHECK)) ->
-       open(); phase = OPENED }
-  :: d_step { phase == SEALED && FENCE_BY_MAP && isHost -> open(); publish(); phase = SERVING }
+       emptySlot(next); phase = SEALED; printf("host %d seals entry %d\n", me, next) }
+  :: d_step { phase == SEALED && (holdsHeader || isOff(SECOND_CHECK)) ->
+       open(); isCaughtUp = from == next || isOff(CATCH_UP); phase = OPENED }
   :: d_step { phase == OPENED && (!(myVoided & ~voided) || isOff(PUBLISH_FIRST)) -> phase = SERVING }
   :: d_step { phase == OPENED && (myVoided & ~voided) && isHost -> publish(); phase = SERVING }
 
-  /* Committing: one put or deletion, which is a whole commit or one of its two parts. */
-  :: atomic { phase == SERVING && owns && written < ENTRIES && (next < from + SLOTS || isOff(RING_SPACE)) ->
+  /* Committing, once the inherited entries are applied: a put or a deletion, as a commit or as one of its two parts. */
+  :: atomic { phase == SERVING && isCaughtUp && owns && written < ENTRIES && (!isRingFull || isOff(RING_SPACE)) ->
        if :: r = 0 :: ROWS > 1 -> r = 1 fi;
        if :: i = 0 :: i = written + 1 :: stored[r] -> i = stored[r] fi;
        if
@@ -248,11 +247,18 @@ end:
          :: else
          fi;
          expects(me) = 0; batch.number[r] = 0; batch.value[r] = 0; r = 0; i = 0 } }
-  /* If a host repeats a creation whose outcome is unknown and confirms the batch, the first copy can still land. */
+  /* The registers rule this out: the first copy of a repeated creation lands after the host has written the row. */
   :: d_step { isCopyConfirmed && !stored[0] -> writeRow(copy, 0); i = 0 }
 
+  /* An idle host empties its slots. */
+  :: atomic { phase == SERVING && !rows.partNumber && (from == next || isOff(EMPTY_APPLIED)) ->
+       select (i : 0 .. SLOTS - 1);
+       d_step {
+         if :: slots[at(i)].number && has(knownBy[at(i)], me) -> reached(EMPTIED, true); emptySlot(i) :: else fi;
+         i = 0 } }
+
   /* Handing over. */
-  :: d_step { phase == SERVING && isHost && owner == FREE ->
+  :: d_step { phase == SERVING && isCaughtUp && isHost && owner == FREE ->
        reached(REACQUIRED, me == 1 && next > 1);
        owner = log; owns = true; myVoided = myVoided | voided; changeMap(); printf("host %d acquires the shard\n", me) }
   :: d_step { phase == SERVING && isHost && owns && !rows.partNumber && (from == next || isOff(APPLY_FIRST)) ->
@@ -283,23 +289,24 @@ active proctype backup() {
 
 /* Reads row 0 once, one register at a time. A read can begin at any time, so a reader never needs to restart. */
 active [READERS] proctype reader() {
-  byte log, next, myVoided, r;
+  byte log, from, next, myVoided, r;
   Overlay rows;
   d_step { log = owner; myVoided = voided; isMapUnchanged = true; allowed = only(committed[0]) };
   if
   :: log != FREE ->
-       next = header[log].from;
-endScan:
+       d_step { from = header[log].from; next = from };
        do
        :: d_step { slot.number == next -> replay() }
-       :: slot.number < next || (slot.number > next && isOff(OVERTAKEN)) -> break
+       :: slot.number != next -> break
        od;
-endCheck:
-       atomic { isMapUnchanged || isOff(MAP_CHECK) -> changeMap(); log = 0; next = 0 }
+endHeader:
+       d_step { from == header[log].from || isOff(HEADER_AFTER) || isOff(HEADER_BEFORE) ->
+         if :: isOff(HEADER_BEFORE) && rows.number[0] < header[log].from -> put(0, 0, 0) :: else fi;
+         from = 0; log = 0; next = 0 }
   :: else
   fi;
-  atomic {
-    if :: isOff(SAME_MAP) -> myVoided = voided :: else fi;
+endMap:
+  d_step { isMapUnchanged || isOff(MAP_CHECK) ->
     printf("the reader gets value %d\n", see(0, myVoided));
     assert(has(allowed, see(0, myVoided)));
     reached(READ_FROM_LOG, rows.number[0] > SLOTS);

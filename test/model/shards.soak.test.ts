@@ -12,14 +12,12 @@ const SCOPES: readonly Case[] = [
   ['the ring has three slots', 'SLOTS=3 ENTRIES=5 PARTS=2'],
   ['a reader runs while the shard moves', 'LOGS=2 READERS=1 PARTS=2'],
   ['a reader runs during two takeovers', 'HOSTS=3 READERS=1 ENTRIES=2'],
-  ['the map replaces both checks of the header', 'HOSTS=3 LOGS=2 PARTS=2 FENCE_BY_MAP=1'],
 ];
 
 const FORMER_OWNER_COMMITS: readonly Case[] = [
   ['a host claims a header that has a higher epoch', 'OFF=EPOCH_CHECK HOSTS=3'],
   ['the next slot is not sealed', 'OFF=SEAL'],
   ['the header is not checked again after the seal', 'OFF=SECOND_CHECK HOSTS=3'],
-  ['the map replaces that check but accepts a former host', 'OFF=HOST_CHECK FENCE_BY_MAP=1'],
   ['a host learns the version of a slot after it has opened the log', 'OFF=KNOWN_VERSION'],
   ['entries of different hosts can have the same bytes', 'OFF=ENTRY_EPOCH'],
 ];
@@ -27,11 +25,14 @@ const FORMER_OWNER_COMMITS: readonly Case[] = [
 const WRONG_ROW: readonly Case[] = [
   ['a slot is reused before the header has passed its entry', 'OFF=RING_SPACE'],
   ['an incomplete commit counts', 'OFF=LAST_MARK PARTS=2'],
-  ['a later commit completes an abandoned commit', 'OFF=FIRST_MARK ROWS=2 PARTS=2'],
+  ['a new owner commits before the header has passed an abandoned commit', 'OFF=CATCH_UP ROWS=2 PARTS=2'],
+  ['a full ring is sealed', 'OFF=FULL_RING ROWS=2'],
+  ['a paused host seals a slot that its successor has used again', 'OFF=LATER_ENTRY'],
+  ['a slot is emptied before its entry is applied', 'OFF=EMPTY_APPLIED'],
   ['the header passes the first entry of a commit in progress', 'OFF=KEEP_PARTS ROWS=2 PARTS=2'],
   ['the version of a row is learned after its batch was announced', 'OFF=VERSION_FIRST'],
   ['the header passes an entry before its batch is confirmed', 'OFF=CONFIRM_FIRST'],
-  ['a batch is confirmed although a creation in it had an unknown outcome', 'OFF=NO_REPEAT'],
+  ['a creation takes effect after its host has written the row again', 'OFF=NO_REPEAT'],
   ['the batch of a former host is not voided', 'OFF=VOID'],
   ['a second takeover drops the voided stamps of the header', 'OFF=KEEP_VOIDED HOSTS=3'],
   ['voided stamps are published after the rows are applied', 'OFF=PUBLISH_FIRST'],
@@ -41,13 +42,15 @@ const WRONG_ROW: readonly Case[] = [
 ];
 
 const WRONG_READ: readonly Case[] = [
-  ['the reader takes a reused slot for the end of the log', 'OFF=OVERTAKEN READERS=1'],
+  ['the reader reads the header only before the slots', 'OFF=HEADER_AFTER READERS=1'],
+  ['the reader reads the header only after the slots', 'OFF=HEADER_BEFORE READERS=1'],
   ['the reader does not check that the map is unchanged', 'OFF=MAP_CHECK READERS=1'],
-  ['the reader uses the voided stamps of a later map', 'OFF=SAME_MAP READERS=1'],
 ];
 
 const REACHED: readonly Case[] = [
   ['a slot is reused', 'REACH=WRAPPED'],
+  ['a slot is emptied', 'REACH=EMPTIED'],
+  ['a host finds the ring full', 'REACH=UNSEALED'],
   ['a former host creates a row that has been deleted', 'REACH=LATE_CREATION'],
   ['an abandoned commit is skipped', 'REACH=DROPPED_PART PARTS=2'],
   ['the host of another log changes a row', 'REACH=MOVED LOGS=2'],

@@ -1,10 +1,9 @@
 /**
  * Faults on the way of messages: batches and their acknowledgments are lost or late, a listing of a mailbox misses a new
- * entry, and a host ends just before it commits. Faults of whole machines rarely produce these cases.
+ * entry, and a host ends while it writes. Faults of whole machines rarely produce these cases.
  */
 import type { Link } from '../../../kv/actors/routing/link.ts';
-import type { Page } from '../../../kv/backends/registers.ts';
-import { prefixOf, rangeOf, selectorOf } from '../../../kv/backends/registers.ts';
+import { prefixOf, rangeOf, selectorOf, type Page } from '../../../kv/backends/registers.ts';
 import { LOGS } from '../../../kv/shards/log-format.ts';
 import { MAILBOXES } from '../../../kv/shards/mailboxes.ts';
 import { isInRange } from '../../../kv/shards/pages.ts';
@@ -17,12 +16,13 @@ import type { World } from './world.ts';
 export interface MailFaults {
   /** The share of the batches that get no acknowledgment. */
   readonly lostMail: number;
-  /** The share of the writes to a log before which the host is killed. */
+  /** The share of the writes to a log at which the host is killed. It is also killed when it deletes an entry. */
   readonly kills: number;
 }
 
 const LATE_MS = 300;
-const [LOG_KEYS, MAILBOX_RANGE] = [prefixOf(LOGS, ACCOUNT_TYPE), rangeOf(selectorOf(MAILBOXES, ACCOUNT_TYPE))];
+const [LOG_KEYS, MAILBOX_KEYS] = [prefixOf(LOGS, ACCOUNT_TYPE), prefixOf(MAILBOXES, ACCOUNT_TYPE)];
+const MAILBOX_RANGE = rangeOf(selectorOf(MAILBOXES, ACCOUNT_TYPE));
 
 export function injectMailFaults(world: World, life: Incarnation, { node }: Quorate, faults: MailFaults): void {
   const { system, random, backend } = world;
@@ -44,12 +44,13 @@ export function injectMailFaults(world: World, life: Incarnation, { node }: Quor
     return withoutFirstNew(await page(range, limit, options), early);
   };
 
-  registers.swap = (key, ...rest) => {
+  registers.swap = (key, version, bytes, options) => {
     const host = members.all.find(({ pid, status }) => pid.node === node.name && status === 'up');
-    if (host === undefined || !key.startsWith(LOG_KEYS) || !injects(faults.kills)) return swap(key, ...rest);
+    const weight = key.startsWith(LOG_KEYS) ? 1 : key.startsWith(MAILBOX_KEYS) && bytes === null ? 3 : 0;
+    if (host === undefined || !injects(weight * faults.kills)) return swap(key, version, bytes, options);
     world.note(life.machine.place, 'killed', 'the host of the accounts');
-    life.after(random.between(0, 20), '', () => node.spawn((self) => self.exit(host.pid, system.Exit.kill)));
-    return sleepOn(life, random.between(0, LATE_MS)).then(() => swap(key, ...rest));
+    node.spawn((self) => self.exit(host.pid, system.Exit.kill));
+    return sleepOn(life, random.pick([0, 3 * LATE_MS])).then(() => swap(key, version, bytes, options));
   };
 }
 

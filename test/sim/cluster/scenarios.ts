@@ -452,7 +452,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     busyMs: [1500, 2500],
     saveMs: [[0.05, 1]],
     transferOrders: [60, 100],
-    mailFaults: [0.3, 0.6, 0.95].flatMap((lostMail) => [0, 0.02, 0.05].map((kills) => ({ lostMail, kills }))),
+    mailFaults: [0.3, 0.6, 0.95].flatMap((lostMail) => [0, 0.02, 0.04].map((kills) => ({ lostMail, kills }))),
     faults: { stop: [0, 3], freeze: [0, 1], skew: [0, 2] },
     faultMsMax: 300,
   }),

@@ -30,12 +30,15 @@ export class Host implements ShardHost {
   readonly #ended = new AbortController();
   /** The shards that it serves, with their latest states and the epochs in which it acquired them. */
   readonly #shards = new Map<number, { state: State; readonly epoch: number }>();
+  /** How often it has everything applied while it goes on committing, as the release of another shard does. */
+  readonly #eagerness: number;
   #owner!: ShardOwner;
 
   constructor(world: ShardWorld) {
     const { life, at } = world.startNode(() => world.random.chance(0.5) && this.#loseLease());
     [this.#world, this.#life, this.at] = [world, life, at];
     this.pid = life.machine.name as unknown as Pid;
+    this.#eagerness = world.random.pick([0, 0.5]);
     this.signal = this.#ended.signal;
     this.map = new world.system.FollowedMap(at, TYPE, this.signal);
   }
@@ -88,6 +91,7 @@ export class Host implements ShardHost {
     else if (random.chance(0.04)) await this.#release(shard);
     else if (random.chance(0.2)) this.#read(shard).catch((error: unknown) => this.fail(error));
     else this.#transact(shard);
+    if (random.chance(this.#eagerness)) void this.#owner.rows.whenApplied();
     if (random.chance(0.03)) await this.#owner.rows.clear();
     if (this.#owner.rows.isBacklogged) await this.#owner.rows.whenDurable();
     await sleep(this.at.env, random.between(0, random.pick([0, 3, 10])));
