@@ -21,6 +21,8 @@ export async function wake(actor: WokenActor): Promise<void> {
   const { notes } = record;
   const nowMs = at.env.systemTime();
   const isDue = (ms: number | null | undefined): boolean => (ms ?? Infinity) <= nowMs;
+  const hasChanges =
+    notes.repairs !== undefined || [notes.retryMs, notes.expiresMs, notes.sweepMs, record.purgeMs].some(isDue);
   for (const [action, by] of notes.repairs ?? [])
     log(at, { code: 'actor_repaired', actor: labelOf(definition.type, record.key), action, by });
   if (isDue(notes.retryMs)) delete notes.retryMs;
@@ -34,7 +36,8 @@ export async function wake(actor: WokenActor): Promise<void> {
   }
   if (isDue(record.purgeMs)) record.results = new ResultLog();
   delete notes.repairs;
-  record.touch();
+  // A timer starts only when the record is durable, so a needless change would cost it a commit.
+  if (hasChanges) record.touch();
   if (record.hasMail && isDue(record.mail.delayed.dueMs)) await actor.turns.perform(() => moveDelayed(actor));
   if (record.timers.length > 0) await runTimers(actor);
 }
