@@ -21,7 +21,7 @@ const NO_PATH: Invocation['path'] = [];
 export class Runner {
   readonly self: LocalProcess;
   readonly instance: ActorInstance;
-  /** The id of the message that is running. */
+  /** The id of the message or of the parked timer that is running. */
   messageId: string | null = null;
   readonly #at: Scheduler;
   readonly #record: ActorRecord;

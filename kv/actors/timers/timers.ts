@@ -39,7 +39,10 @@ async function runSuspect(actor: Receiver, timer: ActorTimer): Promise<void> {
 function runTimer(actor: Receiver, timer: ActorTimer): void | Promise<void> {
   const { name, method, args, firstDueMs } = timer;
   const callId = `${labelOf(actor.definition.type, actor.record.key, method)}/${name}@${firstDueMs}`;
-  return actor.runner.invoke({ callId, method, args, path: [], timer }, (outcome) => {
+  const { runner } = actor;
+  runner.messageId = timer.parkedId ?? null;
+  return runner.invoke({ callId, method, args, path: [], timer }, (outcome) => {
+    runner.messageId = null;
     if (!hasReturned(outcome) && actor.record.timers.includes(timer)) onFailure(actor, timer, outcome);
   });
 }
