@@ -74,7 +74,10 @@ export class Router {
   place(shard: number, version: number): Member | undefined {
     if (this.#shares === null) {
       const leaving = this.map.current.logs.flatMap((holder) => (holder?.isLeaving === true ? holder.host.key : []));
-      const wanting = this.members.all.filter((member) => member.version > 0 && !leaving.includes(member.pid.key));
+      // A host that has exited may be listed until the next poll, and the stored work of its shards would wait for that.
+      const wanting = this.members.all.filter(
+        ({ pid, version: known, status }) => known > 0 && status !== 'exited' && !leaving.includes(pid.key),
+      );
       this.#shares = { wanting, assigned: assignShards(wanting, nameOf) };
     }
     const { wanting, assigned } = this.#shares;
