@@ -149,8 +149,8 @@ function actorFamilies(types: Metrics['actors']): Family[] {
     'Number of actors that wait to be woken for a timer that is due',
   );
   const backlogged = new Family('actors_backlogged', 'gauge', 'Number of actors of this node with waiting messages');
- const messages = new Family('actor_messages_waiting', 'gauge', 'Number of messages that wait on this node');
- const tasks = new Family('actor_tasks_waiting', 'gauge', 'Number of unfinished tasks on this node');
+  const messages = new Family('actor_messages_waiting', 'gauge', 'Number of messages that wait on this node');
+  const tasks = new Family('actor_tasks_waiting', 'gauge', 'Number of unfinished tasks on this node');
   const oldest = new Family('actor_message_age_seconds', 'gauge', 'Age of the oldest waiting message on this node');
   const parked = new Family('actors_parked', 'gauge', 'Number of actors with parked messages, on all nodes');
   const blocked = new Family('actors_blocked', 'gauge', 'Number of actors whose messages wait for a parked one');

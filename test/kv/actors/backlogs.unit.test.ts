@@ -1,11 +1,10 @@
 /** Work that waits costs nothing, and the metrics count it exactly. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { actorMetricsAt } from '../../../kv/actors/hosting/host.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { MAILBOXES } from '../../../kv/shards/mailboxes.ts';
+import { retainedMemory } from '../../kit/heap.ts';
 import { never, sleep } from '../coordination/singletons/kit.ts';
 import { Journal, keysUpTo, onOneNode, recordRun, runs, simulateActors } from './kit.ts';
 import { APPLIED_MS, countWrites } from './registers.ts';
@@ -70,10 +69,9 @@ test('the counts of waiting messages and tasks are exact, also after a crash and
 
 test('sends whose transactions were rolled back are forgotten within seconds', (t) =>
   onOneNode(Journal, {}, async (subjects, { registers }) => {
-    setFlagsFromString('--expose-gc');
-    const collectGarbage = runInNewContext('gc') as () => void;
-    const usedBytes = (): number => (collectGarbage(), process.memoryUsage().heapUsed + process.memoryUsage().external);
-    t.mock.method(registers, 'insertStatement', () => 'INSERT');
+    // A mock would retain the stack of each send, and with it the message.
+    Object.assign(registers, { insertStatement: () => 'INSERT' });
+    const usedBytes = ({ heapUsed, external } = retainedMemory()): number => heapUsed + external;
     const before = usedBytes();
     // The statement reports one row, which never appears.
     const sender = subjects.send('a', { transaction: () => Promise.resolve(1) });

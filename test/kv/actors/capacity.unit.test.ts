@@ -13,9 +13,9 @@ test('a stall opens the reserve, and what does not fit into it is refused', () =
   const loading: Resident[] = [];
   const finishLoads = (): void => {
     for (let actor; (actor = loading.shift()) !== undefined;) {
-capacity.onLoaded(actor, actor);
-capacity.onUsed(actor, 0, 2e6);
-}
+      capacity.onLoaded(actor, actor);
+      capacity.onUsed(actor, 0, 2e6);
+    }
   };
   const call = (name: string, isNested = false): void => {
     const actor = { isPinned: false, retire: () => undefined };
@@ -41,7 +41,7 @@ test('an actor with a running task is passed over by evictions until the task ha
     };
     const actor = { isPinned, retire };
     capacity.admit({ activate: () => actor, refuse: () => assert.fail(name) }, false);
- capacity.onLoaded(actor, actor);
+    capacity.onLoaded(actor, actor);
     capacity.onUsed(actor, 0, 2e6);
     return actor;
   };

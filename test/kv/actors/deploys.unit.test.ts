@@ -84,7 +84,16 @@ test('after a canary with a newer stateVersion has left, only the actors that it
     const [[n1, n2], keys] = [cluster.nodes, keysUpTo(12)];
     const counters = await n1.run(() => actors(TYPE, Counter));
     const addAll = (): Promise<unknown[]> =>
-      n1.run(() => Promise.all(keys.map((key) => counters.get(key).add().catch(({ code }: { code: string }) => code))));
+      n1.run(() =>
+        Promise.all(
+          keys.map((key) =>
+            counters
+              .get(key)
+              .add()
+              .catch(({ code }: { code: string }) => code),
+          ),
+        ),
+      );
     const deployCanary = () => n2.run(() => actors(TYPE, Newer)).then(() => cluster.advance(2000));
     await addAll();
     await deployCanary();

@@ -131,7 +131,7 @@ test('a cursor of an event that the store has lost is refused, also when its num
     const { cursor: lost } = await subjects.snapshot('a');
     await sleep(APPLIED_MS);
     for (const { key } of await registersIn(ROWS))
- await registers.change(key, () => backup.find((one) => one.key === key)?.bytes ?? null);
+      await registers.change(key, () => backup.find((one) => one.key === key)?.bytes ?? null);
     for (const event of ['new 1', 'new 2', 'new 3']) {
       await subjects.get('a').publish([event]);
       await assert.rejects(take(1, { after: lost }), { code: 'cursor_too_old' });

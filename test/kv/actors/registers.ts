@@ -14,7 +14,8 @@ export const APPLIED_MS = 11_000;
 
 export async function registersIn(space: string): Promise<ListedRegister[]> {
   const found = [];
-  for await (const one of listRegisters(registersAt(currentScheduler()), rangeOf(selectorOf(space, TYPE)))) found.push(one);
+  for await (const one of listRegisters(registersAt(currentScheduler()), rangeOf(selectorOf(space, TYPE))))
+    found.push(one);
   return found;
 }
 

@@ -23,7 +23,7 @@ function callWith(fields: Partial<ActorCall>): ActorCall {
 }
 
 function clockAt(nowMs: number): Env {
- return { systemTime: () => nowMs } as Env;
+  return { systemTime: () => nowMs } as Env;
 }
 
 function bytesOf(log: ResultLog, nowMs: number): number {

@@ -3,9 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { channelAt } from '../../../kv/actors/routing/channel.ts';
 import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
-import type { LogHolder } from '../../../kv/shards/shard-map.ts';
-import { ShardOwner } from '../../../kv/shards/shard-owner.ts';
 import { innerOf } from '../../../runtime/internal.ts';
+import { sleep } from '../coordination/singletons/kit.ts';
 import { Counter, recordRun, runs, simulateActors, TYPE } from './kit.ts';
 
 test('after a crash during a call, the next owner runs the method with the same call id', () =>
@@ -40,11 +39,11 @@ test('a commit fails after the log has been taken, and the call runs in a new ac
     await on(other).add();
     await other.run(async (self) => {
       const pid = await subjects.pid('a');
-      const at = innerOf(self).scheduler;
-      const { map } = channelAt(at, TYPE).router;
-      const { logs, owners } = await map.read();
-      const taker = { at, type: TYPE, pid: self.pid, map, signal: self.signal, fail: assert.ifError };
-      await ShardOwner.takeOver(taker, logs[owners[shardOfActor('a')] as number] as LogHolder);
+      const { map } = channelAt(innerOf(self).scheduler, TYPE).router;
+      // The log seems to belong to a host that has left, so it is recovered while its owner is still running.
+      const holder = { host: self.pid, claim: 'left', isLeaving: false };
+      await map.change(({ logs, owners }) => ({ logs: logs.with(owners[shardOfActor('a')] as number, holder) }));
+      await sleep(1000);
       assert.equal(await subjects.get('a').add(10), 11);
       assert.ok(!pid.equals(await subjects.pid('a')));
     });

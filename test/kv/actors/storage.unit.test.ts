@@ -117,7 +117,7 @@ test('destroy hides all rows at once, without waiting for them to be deleted', (
   onOneNode(Table, {}, async (subjects, { registers }) => {
     const stub = subjects.get('a');
     await stub.fill(0, 100);
- await sleep(APPLIED_MS);
+    await sleep(APPLIED_MS);
     const swap = registers.swap.bind(registers);
     t.mock.method(registers, 'swap', async (key: string, version: number, bytes: string | null) => {
       if (bytes === null) await sleep(2000);
