@@ -85,6 +85,7 @@ export class HostMetrics {
     const counts = [this.#pid, this.#sum(2), this.#sum(3)] as const;
     const text = String(counts.slice(1));
     this.#isTellDue = false;
+    this.#findOldestHeld();
     if (!members.has(this.#pid)) return;
     for (const known of [this.#heard, this.#told])
       for (const key of known.keys()) if (!members.all.some(({ pid }) => pid.key === key)) known.delete(key);
@@ -94,6 +95,14 @@ export class HostMetrics {
       void link
         .ask(pid, 'parked', counts, 0, TELL_MS)
         .then((isTold) => (isTold === null ? this.tellSoon() : this.#told.set(pid.key, text)));
+    }
+  }
+
+  /** No dispatcher reads this schedule, and its first time is exact only while its first row is in memory. */
+  #findOldestHeld(): void {
+    for (const shard of this.#engine()?.shards.values() ?? []) {
+      const held = shard.record.schedule('held');
+      if (shard.status === 'serving' && held.count > 0 && held.loaded.length === 0) shard.track(held.load());
     }
   }
 

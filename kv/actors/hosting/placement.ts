@@ -84,6 +84,7 @@ export class Placement {
     try {
       if (this.engine === null && !(await this.#isInUse(wanted.size > 0, isPoll))) return true;
       if (this.engine === null && (await isRestoring(host.at))) return false;
+      if ([...wanted.keys()].some((shard) => host.map.current.owners[shard] !== FREE)) host.router.members.refresh();
       if (!host.isStopping) await recoverLogs(host, host.router.members);
       const { owners, versions } = host.map.current;
       const isPlacedHere = (shard: number): boolean =>
@@ -110,17 +111,20 @@ export class Placement {
   async #moveMisplaced(): Promise<void> {
     const { at, pid, router } = this.#host;
     const { engine } = this;
-    const nowMs = at.env.now();
     const belongsTo = ({ record }: HostedShard): Pid | undefined => {
       const member = router.place(record.number, record.version);
       return member?.status === 'up' ? member.pid : undefined;
     };
     const misplaced = [...(engine?.shards.values() ?? [])].filter((shard) => belongsTo(shard)?.equals(pid) === false);
     if (engine === null || misplaced.length === 0) return void (this.#moveAtMs = Infinity);
-    if (this.#moveAtMs === Infinity) this.#moveAtMs = nowMs + MOVE_MS;
-    if (nowMs < this.#moveAtMs) return;
+    if (this.#moveAtMs === Infinity) this.#moveAtMs = at.env.now() + MOVE_MS;
+    if (at.env.now() < this.#moveAtMs) return;
+    const isShort = ({ busySinceMs }: HostedShard): boolean => busySinceMs > at.env.now() - PAUSE_MS;
+    // Most of the log is applied while the shards still serve.
+    if (misplaced.some(isShort)) await engine.owner.rows.whenApplied();
+    const nowMs = at.env.now();
     // Work that has been running for a while, such as a task, is unlikely to end during a pause.
-    const paused = misplaced.filter(({ busySinceMs }) => busySinceMs > nowMs - PAUSE_MS);
+    const paused = misplaced.filter(isShort);
     for (const shard of paused) shard.status = 'paused';
     while (!paused.every(isQuiet) && at.env.now() < nowMs + PAUSE_MS) await pause(at.env, QUIET_POLL_MS);
     const quiet = paused.filter(isQuiet);
@@ -143,6 +147,7 @@ export class Placement {
       await work;
       this.waitsSinceMs = Infinity;
     };
+    await waitFor(this.engine?.owner.rows.whenApplied());
     for (let isAnnounced = false; !host.signal.aborted; await pause(env, QUIET_POLL_MS)) {
       if (this.#wanted.size > 0 && host.isThreadBusy) await waitFor(this.#check(false));
       const { engine } = this;

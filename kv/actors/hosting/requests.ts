@@ -145,7 +145,8 @@ export class RequestServer {
   }
 
   #onMail([number, stream, mustDrain, parcels]: Exchanges['mail'][0], answer: (isStored: boolean) => void): void {
-    this.#route(number, false, (shard) => {
+    const own = this.#host.placement.engine?.shards.get(number);
+    const serve = (shard: HostedShard | null): void => {
       if (shard === null) return answer(false);
       const { intake, record } = shard;
       const { rows } = (this.#host.placement.engine as Engine).owner;
@@ -155,7 +156,10 @@ export class RequestServer {
       const accepted = mustDrain ? intake.drain().then((isDrained) => isDrained && accept()) : accept();
       if (accepted instanceof Promise) shard.track(accepted.then(acknowledge));
       else acknowledge(accepted);
-    });
+    };
+    // Mail never waits for a release, because the release waits for this host's own messages.
+    if (own === undefined) this.#route(number, false, serve);
+    else serve(own.status === 'closed' ? null : own);
   }
 
   #onChanges(

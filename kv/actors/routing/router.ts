@@ -58,7 +58,10 @@ export class Router {
     const { members } = this;
     const { current } = this.map;
     const owner = ownerOf(current, shard);
-    if (owner !== null) return members.isConnected(owner) ? owner : (members.refresh(), null);
+    if (owner !== null && members.isConnected(owner)) return owner;
+    if (owner !== null) members.refresh();
+    // The request makes the next host notice that the owner has left.
+    if (owner !== null && members.has(owner)) return null;
     const version = current.versions[shard] as number;
     const placed = this.place(shard, version);
     if (placed?.status === 'up') return placed.pid;
