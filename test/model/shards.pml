@@ -192,7 +192,7 @@ end:
        taken++; hostOf[log] = me; changeMap(); owns = owner == log; myVoided = voided;
        phase = TAKEN; printf("host %d takes log %d\n", me, log) }
 
-  /* Opening: swap the header, read the entries, seal the next slot, check the header, publish the voided stamps. */
+  /* Opening: swap the header, read the entries, seal the next slot, swap the header again, publish the voided stamps. */
   :: d_step { phase == TAKEN && (header[log].epoch < me || isOff(EPOCH_CHECK)) ->
        if :: isOff(KEEP_VOIDED) -> header[log].voided = 0 :: else fi;
        if
@@ -300,13 +300,13 @@ active [READERS] proctype reader() {
        :: slot.number != next -> break
        od;
 endHeader:
-       d_step { from == header[log].from || isOff(HEADER_AFTER) || isOff(HEADER_BEFORE) ->
+       atomic { from == header[log].from || isOff(HEADER_AFTER) || isOff(HEADER_BEFORE) ->
          if :: isOff(HEADER_BEFORE) && rows.number[0] < header[log].from -> put(0, 0, 0) :: else fi;
          from = 0; log = 0; next = 0 }
   :: else
   fi;
 endMap:
-  d_step { isMapUnchanged || isOff(MAP_CHECK) ->
+  atomic { isMapUnchanged || isOff(MAP_CHECK) ->
     printf("the reader gets value %d\n", see(0, myVoided));
     assert(has(allowed, see(0, myVoided)));
     reached(READ_FROM_LOG, rows.number[0] > SLOTS);

@@ -17,12 +17,12 @@ const SCOPES: readonly Case[] = [
 const FORMER_OWNER_COMMITS: readonly Case[] = [
   ['a host claims a header that has a higher epoch', 'OFF=EPOCH_CHECK HOSTS=3'],
   ['the next slot is not sealed', 'OFF=SEAL'],
-  ['the header is not checked again after the seal', 'OFF=SECOND_CHECK HOSTS=3'],
   ['a host learns the version of a slot after it has opened the log', 'OFF=KNOWN_VERSION'],
   ['entries of different hosts can have the same bytes', 'OFF=ENTRY_EPOCH'],
 ];
 
 const WRONG_ROW: readonly Case[] = [
+  ['the header is not checked again after the seal', 'OFF=SECOND_CHECK HOSTS=3'],
   ['a slot is reused before the header has passed its entry', 'OFF=RING_SPACE'],
   ['an incomplete commit counts', 'OFF=LAST_MARK PARTS=2'],
   ['a new owner commits before the header has passed an abandoned commit', 'OFF=CATCH_UP ROWS=2 PARTS=2'],

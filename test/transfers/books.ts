@@ -116,7 +116,12 @@ class Books {
     // A send in a transaction is ordered only with the sends that do not overlap with it.
     const steps = sends.flatMap((send) => [[send.began, send] as const, [send.ended, send] as const]);
     for (const [at, { action, teller, payment, outcome, began }] of steps.sort(([a], [b]) => a - b))
-      follow(`${teller} in turn`, payment, at === began && action !== 'sendWithKey', at > began && outcome === 'applied');
+      follow(
+        `${teller} in turn`,
+        payment,
+        at === began && action !== 'sendWithKey',
+        at > began && outcome === 'applied',
+      );
   }
 
   /** A statement shows all entries that any teller had seen before it asked. */

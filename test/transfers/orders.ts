@@ -35,7 +35,8 @@ function pickByWeight<Name extends string>(random: Random, weights: Readonly<Rec
 /** The accounts are in three shards, so that some of them share schedules and mailboxes. */
 export function accountKeys(count: number): string[] {
   const keys: string[] = [];
-  for (let i = 0; keys.length < count; i++) if (shardOfActor(`account${i}`) === keys.length % 3) keys.push(`account${i}`);
+  for (let i = 0; keys.length < count; i++)
+    if (shardOfActor(`account${i}`) === keys.length % 3) keys.push(`account${i}`);
   return keys;
 }
 

@@ -33,7 +33,8 @@ export function injectMailFaults(world: World, life: Incarnation, { node }: Quor
 
   link.ask = ((host, kind, ...rest) => {
     if (kind !== 'mail' || !injects(faults.lostMail)) return ask(host, kind, ...rest);
-    if (random.chance(0.3)) life.after(random.pick([0, random.between(0, LATE_MS)]), '', () => ask(host, kind, ...rest));
+    if (random.chance(0.3))
+      life.after(random.pick([0, random.between(0, LATE_MS)]), '', () => ask(host, kind, ...rest));
     return Promise.resolve(null);
   }) as Link['ask'];
 

@@ -153,7 +153,8 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
     actors: spec.actorCalls === undefined ? null : drawActorParameters(random, spec.actorCalls),
-    transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec.mailFaults),
+    transfers:
+      spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec.mailFaults),
   };
 }
 

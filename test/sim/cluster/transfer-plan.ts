@@ -21,7 +21,11 @@ export interface PlannedOrder {
 
 const BURST_MS = 400;
 
-export function drawTransferParameters(random: Random, [least, most]: readonly [number, number], mailFaults: readonly (MailFaults | null)[] = [null]): TransferParameters {
+export function drawTransferParameters(
+  random: Random,
+  [least, most]: readonly [number, number],
+  mailFaults: readonly (MailFaults | null)[] = [null],
+): TransferParameters {
   return {
     orders: least + random.below(most - least + 1),
     keys: accountKeys(random.pick([2, 3, 5])),

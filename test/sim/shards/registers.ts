@@ -117,14 +117,17 @@ export class FaultyRegisters implements Registers {
     return new Promise((resolve, reject) =>
       world.clock.after(this.#drawDelayMs(step), () => {
         const result = world.injects('errors', 0.3) ? this.#error('not-applied') : run();
-        this.#life.after(this.#drawDelayMs(step), '', () => (result instanceof Error ? reject(result) : resolve(result)));
+        this.#life.after(this.#drawDelayMs(step), '', () =>
+          result instanceof Error ? reject(result) : resolve(result),
+        );
       }),
     );
   }
 
   #drawDelayMs(step: Step): number {
     const world = this.#world;
-    if (!world.injects('stalls', world.spec.weights?.[step])) return world.random.between(0, world.random.pick([1, 1, 1, 10]));
+    if (!world.injects('stalls', world.spec.weights?.[step]))
+      return world.random.between(0, world.random.pick([1, 1, 1, 10]));
     this.#onStall();
     return world.drawStallMs();
   }

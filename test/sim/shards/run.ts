@@ -68,7 +68,9 @@ class Run {
     const wanted = this.#isHealed ? 0 : HOSTS;
     if (former === undefined && [...this.#hosts.values()].filter(({ hasLease }) => hasLease).length >= wanted) return;
     const host = this.#addHost();
-    host.run(former, this.#isHealed ? 0 : random.pick(this.world.spec.steps)).catch((error: unknown) => host.fail(error));
+    host
+      .run(former, this.#isHealed ? 0 : random.pick(this.world.spec.steps))
+      .catch((error: unknown) => host.fail(error));
   }
 
   async #keepReading(): Promise<void> {

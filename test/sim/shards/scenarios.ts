@@ -36,7 +36,7 @@ export const SHARD_SCENARIOS: readonly Scenario[] = [
   createScenario('batches', 'the rows of a batch are written after one or two takeovers', {
     errors: [0, 0.01],
     stalls: [0.002],
-    weights: { apply: 25, open: 8 },
+    weights: { apply: 60, open: 12 },
     steps: [3, 10],
     readers: 2,
   }),
