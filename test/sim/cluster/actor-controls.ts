@@ -16,22 +16,22 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     'record.rows.after(record.group, () => call.reply(answer));',
     'call.reply(answer);',
   ]),
-  control('reads-without-lease', 'a host answers only while its lease is valid', 'actors/takeovers', [
+  control('reads-without-lease', 'a host answers only while its lease is valid', 'actors/stale-hosts', [
     'hosting/requests',
     'hold.remainingMs() > 0',
     'true',
   ]),
-  control('takes-from-member', 'a log is taken over only from a host that has left', 'actors/backend', [
+  control('takes-from-member', 'a log is taken over only from a host that has left', 'actors/stale-hosts', [
     'hosting/recovery',
     'members.has(holder.host) || (await members.isAlive(holder.host))',
-    'holder.host.equals(host.pid) || host.at.env.random() < 0.7',
+    'members.isConnected(holder.host)',
   ]),
-  control('results-not-stored', 'an actor stores the result of a call with the state', 'actors/backend', [
+  control('results-not-stored', 'an actor stores the result of a call with the state', 'actors/kills', [
     'calls/runner',
     'record.results.add(call, outcome);',
     '',
   ]),
-  control('effects-before-commit', 'timers and methods that wait start only on durable state', 'actors/backend', [
+  control('effects-before-commit', 'timers and methods that wait start only on durable state', 'actors/kills', [
     'calls/runner',
     'outcome === null && self.alive && instance.mayWait(invocation)',
     'false',

@@ -7,6 +7,8 @@ export interface ActorParameters {
   readonly keys: number;
   readonly idleMs: number;
   readonly queueMax: number;
+  /** See `MailFaults`. */
+  readonly kills: number;
 }
 
 const METHODS = ['read', 'read', 'read', 'add', 'add', 'addSlowly', 'addOrThrow', 'addTimer', 'forward'] as const;
@@ -34,6 +36,7 @@ export function drawActorParameters(random: Random, [least, most]: readonly [num
     keys: random.pick([1, 2, 4, 16]),
     idleMs: random.pick([10, 100, 60_000, 60_000]),
     queueMax: random.pick([3, 1000, 1000]),
+    kills: 0,
   };
 }
 

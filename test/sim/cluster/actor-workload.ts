@@ -1,11 +1,12 @@
 /** Hosts counter actors on every node, calls and watches them as planned, and checks their histories. */
-import type { Actors, ActorCallOptions, StoreError } from '../../../kv/index.ts';
+import type { Actors, ActorCallOptions, Quorate, StoreError } from '../../../kv/index.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { Violation } from '../invariants.ts';
 import { defineCounter, type Counter } from './actor-counter.ts';
 import { ActorHistory, type Attempt, type Ids } from './actor-history.ts';
 import { LONG_TIMEOUT_MS, type ActorParameters, type PlannedCall } from './actor-plan.ts';
 import type { Await } from './lock-workload.ts';
+import { injectMailFaults } from './mail-faults.ts';
 import type { Plan } from './plan.ts';
 import type { Site, World } from './world.ts';
 
@@ -60,7 +61,7 @@ export class ActorWorkload {
       if (life === null || quorate === null || life.isFrozen || isStopping || this.#instances.has(life)) continue;
       this.#instances.set(life, null);
       // A type that is registered outside of a process would be hosted by the nodes of later runs too.
-      quorate.node.spawn(() => this.#host(life));
+      quorate.node.spawn(() => this.#host(life, quorate));
     }
   }
 
@@ -92,8 +93,9 @@ export class ActorWorkload {
     ];
   }
 
-  async #host(life: Incarnation): Promise<void> {
-    const { idleMs, queueMax, keys } = this.#parameters;
+  async #host(life: Incarnation, quorate: Quorate): Promise<void> {
+    const { idleMs, queueMax, keys, kills } = this.#parameters;
+    if (kills > 0) injectMailFaults(this.#world, life, quorate, 'counter', { lostMail: 0, kills });
     // Calls go to higher keys only, so that two actors never wait for each other.
     const forward = async (from: number, id: number, idempotencyKey: string): Promise<void> => {
       const call = { id, key: from + 1, method: 'add', delayMs: 0 } as const;

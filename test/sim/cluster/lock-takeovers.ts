@@ -41,6 +41,11 @@ export function drawSleep(random: Random, parameters: Parameters): Plot {
   return drawTakeover(random, parameters, [sleep]);
 }
 
+/** Draws a run in which the other nodes notice at once that the holder is partitioned, while its lease is still valid. */
+export function drawSplit(random: Random, parameters: Parameters): Plot {
+  return drawTakeover(random, parameters, [(stage) => [fault(stage, 'nodeSplit', { isNoticed: true })]]);
+}
+
 export function drawTakeover(
   random: Random,
   { machines, locks }: Parameters,

@@ -8,7 +8,6 @@ import { LOGS } from '../../../kv/shards/log-format.ts';
 import { MAILBOXES } from '../../../kv/shards/mailboxes.ts';
 import { isInRange } from '../../../kv/shards/pages.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
-import { ACCOUNT_TYPE } from '../../transfers/account.ts';
 import { sleepOn } from './lock-callers.ts';
 import type { Quorate } from './system.ts';
 import type { World } from './world.ts';
@@ -21,12 +20,18 @@ export interface MailFaults {
 }
 
 const LATE_MS = 300;
-const [LOG_KEYS, MAILBOX_KEYS] = [prefixOf(LOGS, ACCOUNT_TYPE), prefixOf(MAILBOXES, ACCOUNT_TYPE)];
-const MAILBOX_RANGE = rangeOf(selectorOf(MAILBOXES, ACCOUNT_TYPE));
 
-export function injectMailFaults(world: World, life: Incarnation, { node }: Quorate, faults: MailFaults): void {
+export function injectMailFaults(
+  world: World,
+  life: Incarnation,
+  { node }: Quorate,
+  type: string,
+  faults: MailFaults,
+): void {
+  const [logKeys, mailboxKeys] = [prefixOf(LOGS, type), prefixOf(MAILBOXES, type)];
+  const mailboxRange = rangeOf(selectorOf(MAILBOXES, type));
   const { system, random, backend } = world;
-  const { link, members } = system.channelAt(node.scheduler, ACCOUNT_TYPE).router;
+  const { link, members } = system.channelAt(node.scheduler, type).router;
   const registers = system.registersAt(node.scheduler);
   const [ask, page, swap] = [link.ask.bind(link), registers.page.bind(registers), registers.swap.bind(registers)];
   const injects = (share: number): boolean => !backend.isHealed && random.chance(share);
@@ -40,16 +45,16 @@ export function injectMailFaults(world: World, life: Incarnation, { node }: Quor
 
   registers.page = async (range, limit, options) => {
     const early = await page(range, limit, options);
-    if (!isInRange(range.from, MAILBOX_RANGE) || early.rest !== null || !injects(0.7)) return early;
+    if (!isInRange(range.from, mailboxRange) || early.rest !== null || !injects(0.7)) return early;
     await sleepOn(life, random.between(0, LATE_MS));
     return withoutFirstNew(await page(range, limit, options), early);
   };
 
   registers.swap = (key, version, bytes, options) => {
     const host = members.all.find(({ pid, status }) => pid.node === node.name && status === 'up');
-    const weight = key.startsWith(LOG_KEYS) ? 1 : key.startsWith(MAILBOX_KEYS) && bytes === null ? 3 : 0;
+    const weight = key.startsWith(logKeys) ? 1 : key.startsWith(mailboxKeys) && bytes === null ? 3 : 0;
     if (host === undefined || !injects(weight * faults.kills)) return swap(key, version, bytes, options);
-    world.note(life.machine.place, 'killed', 'the host of the accounts');
+    world.note(life.machine.place, 'killed', `the host of ${type}`);
     node.spawn((self) => self.exit(host.pid, system.Exit.kill));
     return sleepOn(life, random.pick([0, 3 * LATE_MS])).then(() => swap(key, version, bytes, options));
   };

@@ -94,6 +94,8 @@ export interface Spec {
   readonly locks?: LockSpec;
   /** The number of calls of durable actors, which replace the lock requests. Requires `locks` for the leases. */
   readonly actorCalls?: readonly [least: number, most: number];
+  /** Replaces some of the parameters that are drawn for those calls. */
+  readonly actors?: Partial<ActorParameters>;
   /** Like `actorCalls`, for the orders of the transfer workload. Requires `isSmall`. */
   readonly transferOrders?: readonly [least: number, most: number];
   /** The faults of mail-faults.ts, of which a run has one entry. */
@@ -152,7 +154,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
       spec.postgresFaults === undefined
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
-    actors: spec.actorCalls === undefined ? null : drawActorParameters(random, spec.actorCalls),
+    actors: spec.actorCalls === undefined ? null : { ...drawActorParameters(random, spec.actorCalls), ...spec.actors },
     transfers:
       spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec.mailFaults),
   };

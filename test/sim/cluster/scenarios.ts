@@ -2,7 +2,7 @@
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { SMALL_LIMITS } from './small-limits.ts';
-import { drawSleep, drawTakeover, VOTERS } from './lock-takeovers.ts';
+import { drawSleep, drawSplit, drawTakeover, VOTERS } from './lock-takeovers.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
 import { drawPlan, knobsOf } from './plan.ts';
@@ -411,6 +411,27 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     surplus: [0, 1],
     replaceAfterMs: [20_000],
     plot: (random, parameters) => random.pick([drawTakeover, drawSleep])(random, parameters),
+  }),
+  scenario('actors/stale-hosts', 'a host that is partitioned or has slept is asked for the actors in its memory', {
+    ...ONLY_LOCKS,
+    ...ACTORS,
+    isSmall: true,
+    sizes: [VOTERS],
+    replaceAfterMs: [20_000],
+    latencyMs: [[0.05, 0.5]],
+    saveMs: [[0.05, 1]],
+    actorCalls: [200, 250],
+    actors: { keys: 16, idleMs: 60_000, queueMax: 1000 },
+    locks: { requests: [0, 0], leasesMs: [2000] },
+    plot: (random, parameters) => random.pick([drawSplit, drawSleep])(random, parameters),
+  }),
+  scenario('actors/kills', 'the hosts of busy actors are killed while they commit', {
+    ...ON_UNRELIABLE_REGISTERS,
+    ...ACTORS,
+    sizes: [1],
+    busyMs: [1000, 2000],
+    saveMs: [[1, 20]],
+    actors: { keys: 2, kills: 0.1 },
   }),
   scenario('actors/backend', 'durable actors on unreliable registers, while their hosts crash and restart', {
     ...ON_UNRELIABLE_REGISTERS,

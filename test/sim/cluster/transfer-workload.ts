@@ -134,7 +134,7 @@ export class TransferWorkload {
   async #host(life: Incarnation, quorate: Quorate, name: string): Promise<void> {
     const world = this.#world;
     const { keys, idleMs, concurrency, afterParking, mailFaults } = this.#parameters;
-    if (mailFaults !== null) injectMailFaults(world, life, quorate, mailFaults);
+    if (mailFaults !== null) injectMailFaults(world, life, quorate, ACCOUNT_TYPE, mailFaults);
     const shared = { random: () => world.random.unit(), sleep: (ms: number) => sleepOn(life, ms) };
     const accounts = hostAccounts(
       { ...shared, library: world.system, fillerBytes: 0 },
