@@ -43,7 +43,10 @@ export class ShardHistory {
   /** Records a transaction, which may never commit. */
   extend(parent: State, changes: readonly Change[], madeMs: number): State {
     const rows = new Map(parent.rows);
-    for (const [key, value] of changes) value === null ? rows.delete(key) : rows.set(key, value);
+    for (const [key, value] of changes) {
+      if (value === null) rows.delete(key);
+      else rows.set(key, value);
+    }
     const state = { id: this.nextId, parent, depth: parent.depth + 1, madeMs, rows };
     this.#states.push(state);
     return state;
