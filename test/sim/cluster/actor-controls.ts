@@ -51,7 +51,7 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     'stream !== null && parcel[0] <=',
     'false && parcel[0] <=',
   ]),
-  control('acknowledges-early', 'a batch is acknowledged only after the commit of its inboxes', MAIL, [
+  control('acknowledges-early', 'a batch is acknowledged only after the commit of its inboxes', 'transfers/kills', [
     'hosting/requests',
     'rows.after(record.group, () => answer(isStored))',
     'answer(isStored)',

@@ -477,6 +477,13 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     faults: { stop: [0, 3], freeze: [0, 1], skew: [0, 2] },
     faultMsMax: 300,
   }),
+  scenario('transfers/kills', 'the hosts of accounts are killed while they commit the messages of other hosts', {
+    ...ON_UNRELIABLE_REGISTERS,
+    ...TRANSFERS,
+    sizes: [1],
+    busyMs: [1500, 2500],
+    mailFaults: [{ lostMail: 0, kills: 0.1 }],
+  }),
   scenario('transfers/postgres', 'accounts in Postgres mode, while connections and nodes fail', {
     ...ON_POSTGRES,
     ...TRANSFERS,
