@@ -85,7 +85,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'mailbox-overtaken': by(1, LOST_MESSAGE),
   'moved-sender-overtakes': by(2, OVERTAKEN),
   'entries-without-epoch': by(1, OVERTAKEN),
-  'mailbox-listed-once': by(1, LOST_MESSAGE),
+  'mailbox-listed-once': by(4, LOST_MESSAGE),
   'entry-removed-early': by(1, LOST_MESSAGE),
   'outbox-left-at-release': by(10, /has only a debit|the row "o/),
   'outbox-not-recovered': by(2, /has only a debit|the row "o/),
