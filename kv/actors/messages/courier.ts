@@ -114,7 +114,7 @@ export class Courier<P extends Posted> {
 
   async #store(shard: number, parcels: readonly Parcel[], mayBeStored: boolean): Promise<void> {
     const stream = this.#stream;
-    // With its first position, a batch would precede the entry of a transaction that had committed before its last send.
+    // Under its first position, a batch would overtake a transaction that had committed before its last send.
     const name = stream.epoch() + stream.id + parcels.at(-1)?.[0];
     const bytes = field(stream.id) + parcels.map(encodeParcel).join('');
     this.#drained.delete(shard);

@@ -41,7 +41,7 @@ export function drawSleep(random: Random, parameters: Parameters): Plot {
   return drawTakeover(random, parameters, [sleep]);
 }
 
-/** Draws a run in which the other nodes notice at once that the holder is partitioned, while its lease is still valid. */
+/** Draws a run in which the other nodes notice a partition of the holder while its lease is still valid. */
 export function drawSplit(random: Random, parameters: Parameters): Plot {
   return drawTakeover(random, parameters, [(stage) => [fault(stage, 'nodeSplit', { isNoticed: true })]]);
 }

@@ -1,6 +1,6 @@
 /**
- * Faults on the way of messages: batches and their acknowledgments are lost or late, a listing of a mailbox misses a new
- * entry, and a host ends while it writes. Faults of whole machines rarely produce these cases.
+ * Faults on the way of messages: batches and their acknowledgments are lost or late, a listing of a mailbox misses a
+ * new entry, and a host ends while it writes. Faults of whole machines rarely produce these cases.
  */
 import type { Link } from '../../../kv/actors/routing/link.ts';
 import { prefixOf, rangeOf, selectorOf, type Page } from '../../../kv/backends/registers.ts';

@@ -1,6 +1,7 @@
 /**
  * A host that takes a log, changes and moves shards at random, and leaves. When its lease has expired, others may take
- * its log. It then keeps writing, because the safety of writes must not depend on the lease. Only its reads no longer count.
+ * its log. It then keeps writing, because the safety of writes must not depend on the lease. Only its reads no
+ * longer count.
  */
 import type { Pid } from '../../../runtime/index.ts';
 import { sleep, type Scheduler } from '../../../runtime/internal.ts';
