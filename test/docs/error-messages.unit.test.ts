@@ -10,6 +10,7 @@ import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { SHARD_ERRORS } from '../../kv/shards/error-messages.ts';
 import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
 import { ADMIN_ERRORS } from '../../kv/tools/admin/error-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
@@ -116,6 +117,7 @@ test('the messages of all errors match the snapshot', () => {
       MEMBERSHIP_ERRORS,
       COORDINATION_ERRORS,
       ACTOR_ERRORS,
+      SHARD_ERRORS,
       CRON_ERRORS,
       NODE_ERRORS,
       EXTERNAL_ERRORS,

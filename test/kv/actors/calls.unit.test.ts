@@ -240,7 +240,7 @@ test('a call cycle is refused at once with its path, and a diamond-shaped call g
 });
 
 test('a call beyond queueMax is refused, and the queued calls still run', () =>
-  simulateActors(Counter, { actors: { queueMax: 2 } }, async ({ cluster, on }) => {
+  simulateActors(Counter, { nodes: 1, actors: { queueMax: 2 } }, async ({ cluster, on }) => {
     const stub = on(cluster.nodes[0]);
     const running = stub.addSlowly(1000);
     await cluster.until(() => runs.length === 1);
@@ -251,7 +251,7 @@ test('a call beyond queueMax is refused, and the queued calls still run', () =>
   }));
 
 test('a call whose deadline passed while it waited is not started', () =>
-  simulateActors(Counter, {}, async ({ cluster, on }) => {
+  simulateActors(Counter, { nodes: 1 }, async ({ cluster, on }) => {
     const [n1] = cluster.nodes;
     const running = on(n1).addSlowly(2000);
     await assert.rejects(on(n1, 'a', { timeoutMs: 500 }).add(), { code: 'timeout', outcome: 'unknown' });

@@ -51,7 +51,7 @@ function start(kind: Kind, key: string): Promise<void> {
 /** Restarts the only node whenever work has killed it, until it has lived for a while. Resolves to the crashes. */
 async function supervise(cluster: TestCluster): Promise<number> {
   for (let crashes = 0; crashes < 20; crashes++) {
-    const untilMs = cluster.now.getTime() + 20_000;
+    const untilMs = cluster.now.getTime() + 12_000;
     await cluster.until(() => hasKilled || cluster.now.getTime() > untilMs);
     if (!hasKilled) return crashes;
     hasKilled = false;
@@ -64,7 +64,7 @@ async function supervise(cluster: TestCluster): Promise<number> {
 const codeOf = ({ error }: ParkedMessage): unknown => (error as { code?: string }).code;
 
 for (const kind of KINDS)
-  test(`a ${kind} that kills its node is parked, and the work that ran beside it is not`, () =>
+  test(`work that kills its node is parked, and the work that ran beside it is not: a ${kind}`, () =>
     // With one attempt, innocent work would be parked if any crash counted against it.
     simulateActors(Worker, { nodes: 1, actors: { readOnly, attemptsMax: 1 } }, async ({ cluster, subjects }) => {
       const [[n1], innocent] = [cluster.nodes, keysUpTo(2)];

@@ -121,7 +121,7 @@ export function simulateActors<A extends Actor>(
     };
     runs.length = 0;
     // No actor moves once all hosts know each other.
-    await cluster.advance(2000);
+    await cluster.advance(cluster.nodes.length === 1 ? 100 : 500);
     await body({ cluster, subjects, on, byRole });
   });
 }

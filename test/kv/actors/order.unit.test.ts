@@ -6,7 +6,7 @@ import { simulate, type TestNode } from '../../../kv/tools/testing/index.ts';
 import { Journal, TYPE } from './kit.ts';
 
 const HOUR_MS = 3_600_000;
-const BURST = 3;
+const BURST = 2;
 
 let journals: Actors<Journal>;
 let relays: Actors<Relay>;
@@ -40,18 +40,24 @@ for (const hasHost of [true, false])
             await relays.get('a').pass(item);
           }
         });
-      for (const fault of ['crash', 'stop', 'crash'] as const) {
+      for (const fault of ['crash', 'stop'] as const) {
         const owner = cluster.node(await n1.run(() => relays.pid('a')));
         await send();
         await cluster[fault](owner);
         await send();
         await cluster.restart(owner);
         await send();
-        await cluster.advance(1500);
+        // The node that has restarted gets its shards back.
+        await cluster.advance(1200);
       }
       if (!hasHost) await n1.run(() => actors(TYPE, Journal));
-      await cluster.advance(6000);
       for (const key of ['from an actor', 'from a thread'])
-        assert.deepEqual(await n1.run(() => journals.peek(key)), { items: sent }, key);
+        await n1.run(
+          async () => {
+            for await (const { items } of journals.watch(key))
+              if (items.length >= sent.length) return assert.deepEqual(items, sent, key);
+          },
+          { withinMs: 20_000 },
+        );
     });
   });

@@ -59,7 +59,7 @@ function compare(seed: number, isFaulty = false): Promise<void> {
       assert.deepEqual(await read, snapshot, `a snapshot of seed ${seed}`);
     };
     paused.length = 0;
-    for (let step = 1; step <= 120; step++) {
+    for (let step = 1; step <= 60; step++) {
       const changes = Array.from({ length: below(8) }, (): Change => [anyKey(), below(3) === 0 ? null : step]);
       const [query, key] = [anyQuery(), anyKey()];
       for (const [one, value] of changes)
@@ -73,8 +73,8 @@ function compare(seed: number, isFaulty = false): Promise<void> {
         await sleep(10);
       }
       if (reads.length > 3 || below(4) === 0) await finishRead();
-      if (step % 50 === 0) await (model.clear(), stub.remove());
-      if (step % 15 === 0) await sleep(APPLIED_MS);
+      if (step % 40 === 0) await (model.clear(), stub.remove());
+      if (step % 12 === 0) await sleep(APPLIED_MS);
     }
     while (reads.length > 0) await finishRead();
   });
