@@ -90,6 +90,7 @@ const SAMPLES: ErrorDetails = {
   target: '#Pid<1.9.0>',
   thread: 2,
   timeoutMs: 5000,
+  type: 'cart',
   variable: 'QUORATE_COOKIE',
   version: 2,
   waitingFor: 'the data directory',
