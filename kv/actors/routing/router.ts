@@ -77,7 +77,7 @@ export class Router {
   place(shard: number, version: number): Member | undefined {
     if (this.#shares === null) {
       const leaving = this.map.current.logs.flatMap((holder) => (holder?.isLeaving === true ? holder.host.key : []));
-      // A host that has exited may be listed until the next poll, and the stored work of its shards would wait for that.
+      // A host that has exited may be listed until the next poll. The stored work of its shards must not wait.
       const wanting = this.members.all.filter(
         ({ pid, version: known, status }) => known > 0 && status !== 'exited' && !leaving.includes(pid.key),
       );
