@@ -30,12 +30,15 @@ export class Host implements ShardHost {
   readonly #ended = new AbortController();
   /** The shards that it serves, with their latest states and the epochs in which it acquired them. */
   readonly #shards = new Map<number, { state: State; readonly epoch: number }>();
+  /** How often it has everything applied while it goes on committing, as the release of another shard does. */
+  readonly #eagerness: number;
   #owner!: ShardOwner;
 
   constructor(world: ShardWorld) {
     const { life, at } = world.startNode(() => world.random.chance(0.5) && this.#loseLease());
     [this.#world, this.#life, this.at] = [world, life, at];
     this.pid = life.machine.name as unknown as Pid;
+    this.#eagerness = world.random.pick([0, 0.5]);
     this.signal = this.#ended.signal;
     this.map = new world.system.FollowedMap(at, TYPE, this.signal);
   }
@@ -88,6 +91,7 @@ export class Host implements ShardHost {
     else if (random.chance(0.04)) await this.#release(shard);
     else if (random.chance(0.2)) this.#read(shard).catch((error: unknown) => this.fail(error));
     else this.#transact(shard);
+    if (random.chance(this.#eagerness)) void this.#owner.rows.whenApplied();
     if (random.chance(0.03)) await this.#owner.rows.clear();
     if (this.#owner.rows.isBacklogged) await this.#owner.rows.whenDurable();
     await sleep(this.at.env, random.between(0, random.pick([0, 3, 10])));
@@ -101,7 +105,7 @@ export class Host implements ShardHost {
     const id = String(history.nextId);
     const keys = new Set(Array.from({ length: random.below(4) }, () => random.pick(world.keys[shard] as string[])));
     keys.delete(history.idKey);
-    const changes = Array.from(keys, (key): Change => [key, random.pick([null, null, id, id, id + PADDING])]);
+    const changes = Array.from(keys, (key): Change => [key, random.pick([null, null, id, id + PADDING])]);
     changes.splice(random.below(changes.length + 1), 0, [history.idKey, id]);
     for (const [key, value] of changes) rows.set(key, value, !served.state.rows.has(key) && random.chance(0.7));
     const state = (served.state = history.extend(served.state, changes, world.clock.nowMs));
@@ -131,11 +135,11 @@ export class Host implements ShardHost {
     for (const shard of owner.shards.filter((one) => !this.#shards.has(one))) {
       const range = { from: String(shard), to: String(shard + 1) };
       const rows = new Map(await listRows(owner.rows.page, { range, limit: 100 }));
-      if (!this.hasLease) continue;
+      const history = world.histories[shard] as ShardHistory;
       world.counts.acquisitions += 1;
       world.note(this.#life, 'has acquired', `${shard}: ${show([...rows])}`);
-      const state = (world.histories[shard] as ShardHistory).onInherited(rows);
-      this.#shards.set(shard, { state, epoch: owner.map.epoch });
+      if (this.hasLease) history.onInherited(rows);
+      this.#shards.set(shard, { state: history.stateOf(rows), epoch: owner.map.epoch });
     }
   }
 
