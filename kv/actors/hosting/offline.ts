@@ -4,7 +4,7 @@ import { runProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { SHARED } from '../../coordination/lock-server/queue.ts';
 import { acquire } from '../../coordination/locks/acquire.ts';
 import { ShardOwner, type ShardHost } from '../../shards/shard-owner.ts';
-import { channelAt } from '../routing/channel.ts';
+import { routerAt } from '../routing/router.ts';
 import { RecordStore } from '../storage/record-store.ts';
 import type { ShardRecord } from '../storage/shard-record.ts';
 import { recoverLogs } from './recovery.ts';
@@ -20,7 +20,7 @@ export function withShards<T>(
   use: (store: RecordStore, shards: ReadonlyMap<number, ShardRecord>) => Promise<T>,
 ): Promise<T> {
   const run = async (self: Self, fail: (error: unknown) => void): Promise<T> => {
-    const { map, members } = channelAt(at, type).router;
+    const { map, members } = routerAt(at, type);
     const host: ShardHost = { at, type, pid: self.pid, map, signal: self.signal, fail };
     // As a member, it keeps hosts from taking its log.
     await acquire(at, {

@@ -8,7 +8,7 @@ import { rangeOfPrefix } from '../../order.ts';
 import { bytesOfText, field, sortable, textOfBytes } from '../../shards/bytes.ts';
 import { scanRows } from '../../shards/pages.ts';
 import type { ShardOwner } from '../../shards/shard-owner.ts';
-import { channelAt } from '../routing/channel.ts';
+import { routerAt } from '../routing/router.ts';
 import { outboxPrefix } from '../storage/row-keys.ts';
 import { Courier, type Posted, type Stream } from './courier.ts';
 import { encodeMessage, encodeParcel, LOG_STREAM, parcelsIn, type Outgoing, type Parcel } from './message.ts';
@@ -121,7 +121,7 @@ export class Outbox implements Stream<Posted> {
   #courierFor(type: string): Courier<Posted> {
     let courier = this.#couriers.get(type);
     if (courier === undefined) {
-      this.#couriers.set(type, (courier = new Courier(this.#at, channelAt(this.#at, type).router, this)));
+      this.#couriers.set(type, (courier = new Courier(this.#at, routerAt(this.#at, type), this)));
       courier.expectEntries();
     }
     return courier;

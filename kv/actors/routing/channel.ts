@@ -5,7 +5,7 @@ import { CommittedRows, type AskHost } from '../../shards/committed-rows.ts';
 import { Caller } from '../calls/caller.ts';
 import { Sender } from '../messages/sender.ts';
 import { Feeds } from '../state/watch.ts';
-import { Router } from './router.ts';
+import { routerAt, type Router } from './router.ts';
 
 export interface Channel {
   readonly router: Router;
@@ -23,7 +23,7 @@ const channelsAt: WeakMap<Scheduler, Map<string, Channel>> = new WeakMap();
 export function channelAt(at: Scheduler, type: string): Channel {
   const known = channelsAt.get(at)?.get(type);
   if (known !== undefined) return known;
-  const router = new Router(at, type);
+  const router = routerAt(at, type);
   const ask: AskHost = async (host, request) => {
     await router.whenKnown();
     if (router.members.isConnected(host)) return router.link.ask(host, 'changes', request, 0, OWNER_MS);

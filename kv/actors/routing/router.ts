@@ -11,6 +11,15 @@ import { Link, type Answer } from './link.ts';
 const isAnyDown = isDown();
 const nameOf = ({ pid }: Member): string => pid.key;
 
+const routersAt: WeakMap<Scheduler, Map<string, Router>> = new WeakMap();
+
+export function routerAt(at: Scheduler, type: string): Router {
+  const routers = routersAt.get(at) ?? new Map<string, Router>();
+  const router = routers.get(type) ?? new Router(at, type);
+  routersAt.set(at, routers.set(type, router));
+  return router;
+}
+
 export class Router {
   readonly type: string;
   readonly members: Members;
