@@ -111,6 +111,10 @@ export const ACTOR_ERRORS = {
     'invalid_value',
     "<operation>: options.transaction is connected to a database that does not have this node's data. Use the database of the option postgres.",
   ],
+  actor_old_page_missing: [
+    'invalid_value',
+    '<actor> cannot be migrated, because the store has lost some of its rows. Restore a backup into a new store.',
+  ],
   actor_interrupted: ['stopped', 'The process of <actor> was killed while this method was running.'],
   actor_crashed: [
     'crashed',

@@ -35,6 +35,10 @@ export interface CoordinationLogFields {
   actor_message_failed: Failure & { call: string; id: string; retryMs: number };
   actor_message_waits: { call: string; id: string; detail: string };
   actor_message_parked: Failure & { call: string; id: string; attempts: number; isBlocking: boolean };
+  actors_migrating: { types: readonly string[] };
+  actors_migration_progress: Migrated;
+  actors_migrated: Migrated;
+  actors_migration_failed: { detail: string };
   cron_job_stuck: { schedule: string; tick: string; runner: string; since: string };
   cron_run_died: { schedule: string; tick: string; runner: string };
   /** `last` is null if the ticks that were missed precede those that still run. */
@@ -52,6 +56,10 @@ interface Failure {
   stack: readonly string[];
 }
 
+type Migrated = Record<'actors' | 'rows' | 'messages' | 'deleted', number>;
+
+const migrated = (f: Migrated): string =>
+  `${f.actors} actors, ${f.rows} rows and ${f.messages} messages, and has deleted ${f.deleted} old keys`;
 const withStack = ({ detail, stack }: Failure): string => [detail, ...stack].join('\n    ');
 
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
@@ -119,6 +127,12 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `Message ${f.id} for ${f.call} was parked after ${f.attempts} attempts${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${withStack(f)}`,
   ),
+  actors_migrating: info(
+    (f) => `Migrating the actors of an earlier release: ${f.types.join(', ')}. Calls and reads of actors wait for it.`,
+  ),
+  actors_migration_progress: info((f) => `The migration is running. So far, this node has converted ${migrated(f)}.`),
+  actors_migrated: info((f) => `The migration is complete. This node has converted ${migrated(f)}.`),
+  actors_migration_failed: error((f) => `No actor can run, because the migration has failed: ${f.detail}`),
   cron_job_stuck: warn(
     (f) =>
       `The job of tick ${f.tick} has been running on ${f.runner} since ${f.since}, and can delay later ticks. Unless that node was lost, set the option timeoutMs and end the job when its signal aborts.`,

@@ -6,6 +6,8 @@ import { bytesOfText, sortable, textOfBytes } from '../../shards/bytes.ts';
 export const HEADS = 'a';
 export const SHARDS = 's';
 export const PARKED = 'p';
+/** The progress of the migration from format 1 or 2. */
+export const MIGRATION = 'm';
 
 /** The other rows of an actor begin with one of these letters, followed by the actor's tag. */
 export const STORAGE = 'r';

@@ -258,6 +258,10 @@ const COORDINATION: Samples<CoordinationLogFields> = {
     stack: ['at Order.pack (order.ts:7:11)'],
   })),
   actor_stuck: [{ call: 'cart("anna").add', limitMs: 300_000 }],
+  actors_migrating: [{ types: ['cart', 'order'] }],
+  actors_migration_progress: [{ actors: 1200, rows: 90_000, messages: 0, deleted: 0 }],
+  actors_migrated: [{ actors: 5000, rows: 120_000, messages: 30, deleted: 7400 }],
+  actors_migration_failed: [{ detail: 'boom' }],
   actor_repaired: [{ actor: 'cart("anna")', action: 'destroy', by: 'admin@ops' }],
   actor_timer_failed: [
     {
