@@ -3,9 +3,12 @@
  * repeated after an interruption.
  */
 import { termToText } from '../../../runtime/internal.ts';
+import { migrate, needsMigration } from '../../actors/migration/migrate.ts';
 import type { OperationRequest } from '../../bucket/requests.ts';
 import { liveCell } from '../../bucket/operations/lifetime.ts';
 import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
+import { retryUntilAvailable } from '../../coordination/retry.ts';
+import { decodeValue } from '../../key.ts';
 import { RESTORE_MARKER } from '../../restore-marker.ts';
 import { StoreError } from '../../errors.ts';
 import { nodeError } from '../../node/error-messages.ts';
@@ -25,6 +28,9 @@ import { entriesOf, type ArchivedStore } from './snapshot.ts';
 type Result = 'restored' | 'expired' | 'conflicting';
 export type RestoreCounts = Record<Result, number>;
 
+/** The value of the restore marker. It has the counts once only the migration of actors remains. */
+type Marker = string | readonly [checksum: string, counts: RestoreCounts];
+
 export interface RestoreTarget {
   readonly store: ArchivedStore;
   /** The buckets that can be written. */
@@ -42,10 +48,27 @@ const VERSION_MARGIN_MS = 60_000;
 const asOutcome = plainStyle((outcome) => outcome);
 
 export async function restoreBackup(backup: Backup, target: RestoreTarget): Promise<RestoreCounts> {
-  const { store, buckets, signal } = target;
+  const { buckets, signal } = target;
   const missing = backup.buckets.filter((bucket) => !buckets.includes(bucket));
   if (missing.length > 0) throw nodeError('restore_bucket_missing', { bucket: missing });
-  const marker = await markStore(backup, target);
+  const bucket = buckets.includes(LOCK_BUCKET) ? LOCK_BUCKET : DEFAULT_BUCKET;
+  const setMarker = async (value: string | null): Promise<void> => {
+    const version = versionOf(await readCell(bucket, RESTORE_MARKER, signal));
+    await write(bucket, { kind: 'swap', key: RESTORE_MARKER, version, value, timeoutMs: TIMEOUT_MS }, signal);
+  };
+  const counts = (await markStore(backup, bucket, target)) ?? (await writeEntries(backup, target));
+  const at = currentScheduler();
+  if (backup.buckets.includes(LOCK_BUCKET) && (await retryUntilAvailable(at, signal, () => needsMigration(at)))) {
+    // The migration deletes the messages that it has moved. If another run wrote them again, they would arrive twice.
+    await setMarker(termToText([backup.checksum, counts] satisfies Marker));
+    await retryUntilAvailable(at, signal, () => migrate(at));
+  }
+  await setMarker(null);
+  return counts;
+}
+
+async function writeEntries(backup: Backup, target: RestoreTarget): Promise<RestoreCounts> {
+  const { store, buckets, signal } = target;
   const nowMs = await store.raiseVersions(buckets, versionAbove(backup));
   const isExpired = ({ until }: BackupEntry): boolean => until !== null && until <= nowMs;
   const counts = { restored: 0, expired: 0, conflicting: 0 };
@@ -59,8 +82,6 @@ export async function restoreBackup(backup: Backup, target: RestoreTarget): Prom
     if (entry.parent === null) count(isExpired(entry) ? 'expired' : await create(entry, null, signal));
   });
   if (hasChildren) await restoreChildren(backup, count, isExpired, signal);
-  const version = versionOf(await readCell(marker.bucket, marker.key, signal));
-  await write(marker.bucket, { kind: 'swap', key: marker.key, version, value: null, timeoutMs: TIMEOUT_MS }, signal);
   return counts;
 }
 
@@ -89,24 +110,30 @@ async function restoreChildren(
   });
 }
 
-/** Refuses a store that has data, unless the data comes from an incomplete restore of the same file. */
-async function markStore(backup: Backup, { store, buckets, signal }: RestoreTarget): Promise<BackupEntry> {
-  const marker: BackupEntry = {
-    bucket: buckets.includes(LOCK_BUCKET) ? LOCK_BUCKET : DEFAULT_BUCKET,
-    key: RESTORE_MARKER,
-    value: termToText(backup.checksum),
-    writeOnce: false,
-    until: null,
-    parent: null,
-  };
-  if ((await readCell(marker.bucket, marker.key, signal)) === null)
+/**
+ * Refuses a store that has data, unless the data comes from an incomplete restore of the same file. Resolves to the
+ * counts of that restore if it has written all entries.
+ */
+async function markStore(
+  backup: Backup,
+  bucket: string,
+  { store, signal }: RestoreTarget,
+): Promise<RestoreCounts | null> {
+  const readMarker = async (): Promise<Marker | null> =>
+    decodeValue((await readCell(bucket, RESTORE_MARKER, signal))?.value ?? null) as Marker | null;
+  if ((await readMarker()) === null) {
     await store.withSnapshot(async (snapshot) => {
-      for (const bucket of snapshot.buckets)
-        for await (const [entries] of entriesOf(snapshot, bucket))
-          if (entries.length > 0) throw nodeError('restore_not_empty', { bucket });
+      for (const one of snapshot.buckets)
+        for await (const [entries] of entriesOf(snapshot, one))
+          if (entries.length > 0) throw nodeError('restore_not_empty', { bucket: one });
     });
-  if ((await create(marker, null, signal)) === 'conflicting') throw nodeError('restore_of_other_file', {});
-  return marker;
+    const value = termToText(backup.checksum satisfies Marker);
+    await create({ bucket, key: RESTORE_MARKER, value, writeOnce: false, until: null, parent: null }, null, signal);
+  }
+  const marker = await readMarker();
+  const [checksum, counts] = typeof marker === 'string' ? [marker, null] : (marker ?? []);
+  if (checksum !== backup.checksum) throw nodeError('restore_of_other_file', {});
+  return counts ?? null;
 }
 
 async function forEachEntry(backup: Backup, visit: (entry: BackupEntry) => Promise<void>): Promise<void> {
