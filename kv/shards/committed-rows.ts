@@ -18,6 +18,9 @@ export interface ChangesRequest extends Query {
 /** Resolves to null if the host does not answer. */
 export type AskHost = (host: Pid, request: ChangesRequest) => Promise<Changes | null>;
 
+/** Every read waits for the result, unless that is null. */
+type WhenReady = () => Promise<void> | null;
+
 /** All operations reject with a `StoreError`. */
 export class CommittedRows {
   readonly #registers: Registers;
@@ -25,8 +28,10 @@ export class CommittedRows {
   readonly #map: FollowedMap;
   readonly #ask: AskHost;
   readonly #stored: StoredRows;
+  readonly #whenReady: WhenReady;
 
-  constructor(registers: Registers, type: string, map: FollowedMap, ask: AskHost) {
+  constructor(registers: Registers, type: string, map: FollowedMap, ask: AskHost, whenReady: WhenReady = () => null) {
+    this.#whenReady = whenReady;
     this.#registers = registers;
     this.#type = type;
     this.#map = map;
@@ -55,6 +60,8 @@ export class CommittedRows {
     follows: boolean,
     readRows: (layers: readonly Changes[], map: ShardMap) => Promise<T>,
   ): Promise<T> {
+    const ready = this.#whenReady();
+    if (ready !== null) await ready;
     for (;;) {
       const map = this.#map.current;
       const isCurrent = async (): Promise<boolean> => (await this.#map.read()).epoch === map.epoch;

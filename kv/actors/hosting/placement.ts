@@ -9,7 +9,8 @@ import { isTransient } from '../../coordination/retry.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { ALL_SHARDS, FREE } from '../../shards/shard-map.ts';
 import { ShardOwner, type ShardHost } from '../../shards/shard-owner.ts';
-import { pause } from '../../waiting.ts';
+import { pause, within } from '../../waiting.ts';
+import { whenMigrated } from '../migration/gate.ts';
 import type { Router } from '../routing/router.ts';
 import { Engine, type EngineHost } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
@@ -82,6 +83,8 @@ export class Placement {
     const wanted = this.#wanted;
     this.#wanted = new Map();
     try {
+      const migrated = whenMigrated(host.at);
+      if (migrated !== null && (await within(migrated, host.at.env, MOVE_MS)) === null) return false;
       if (this.engine === null && !(await this.#isInUse(wanted.size > 0, isPoll))) return true;
       if (this.engine === null && (await isRestoring(host.at))) return false;
       if (!host.isStopping) await recoverLogs(host, host.router.members);

@@ -4,6 +4,7 @@ import { registersAt } from '../../coordination/registers.ts';
 import { CommittedRows, type AskHost } from '../../shards/committed-rows.ts';
 import { Caller } from '../calls/caller.ts';
 import { Sender } from '../messages/sender.ts';
+import { whenMigrated } from '../migration/gate.ts';
 import { Feeds } from '../state/watch.ts';
 import { routerAt, type Router } from './router.ts';
 
@@ -30,7 +31,7 @@ export function channelAt(at: Scheduler, type: string): Channel {
     router.members.refresh();
     return null;
   };
-  const committed = new CommittedRows(registersAt(at), type, router.map, ask);
+  const committed = new CommittedRows(registersAt(at), type, router.map, ask, () => whenMigrated(at));
   const channel = {
     router,
     committed,

@@ -5,6 +5,7 @@ import type { Address } from '../../actors/address.ts';
 import { readEvents } from '../../actors/events/events.ts';
 import { messageIn, parcelsIn, type Message } from '../../actors/messages/message.ts';
 import { parkedIn } from '../../actors/messages/parked.ts';
+import { whenMigrated } from '../../actors/migration/gate.ts';
 import { channelAt } from '../../actors/routing/channel.ts';
 import { rowsBelow } from '../../actors/rows/storage.ts';
 import { readHead } from '../../actors/state/stored-actors.ts';
@@ -73,6 +74,7 @@ export function hostsOf(at: Scheduler, type: string): Promise<readonly LiveEntry
 
 /** The types that have a host, or have been used. */
 export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
+  await whenMigrated(at);
   const typeOf = (register: string): string => (decodeKey(register) as [Atom, Atom])[1].name;
   const stored = [MAPS, MAILBOXES].map((space) =>
     listGroups(registersAt(at), rangeOf(selectorOf(space)), typeOf, (type) => rangeOf(selectorOf(space, type))),

@@ -6,6 +6,7 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import { labelOf, type Address } from '../../actors/address.ts';
 import { REPAIR } from '../../actors/calls/call.ts';
 import { withShards } from '../../actors/hosting/offline.ts';
+import { whenMigrated } from '../../actors/migration/gate.ts';
 import { Intake } from '../../actors/messages/intake.ts';
 import { channelAt } from '../../actors/routing/channel.ts';
 import { encodeState } from '../../actors/state/encode-state.ts';
@@ -55,6 +56,7 @@ export async function repairActor(at: Scheduler, address: Address, repair: Opera
     holdsObject((await readHead(at, address))?.state ?? null)
   )
     throw adminError('state_not_object', {});
+  await whenMigrated(at);
   for (; ; await pause(at.env, HOSTS_POLL_MS)) {
     const result = await ((await isHosted(at, address)) ? repairOnHost : repairOffline)(at, address, repair);
     if (result !== null) return result;
