@@ -5,8 +5,9 @@
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { gzipSync } from 'node:zlib';
 import { findPrograms } from '../../bench/load/postgres-programs.ts';
 import type { QuorateOptions } from '../../kv/index.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
@@ -16,8 +17,9 @@ import { startProgram } from '../kit/programs.ts';
 import { RedisServerProgram, urlsOf } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
-import { RECORDED_AT, voterOptions } from './application.ts';
+import { MINUTE_MS, RECORDED_AT, voterOptions } from './application.ts';
 import { setClock, WITH_CLOCK } from './clock-program.ts';
+import { SMALL } from './library.ts';
 
 const application = resolve(process.argv[2] ?? '.');
 const installed = join(application, 'node_modules', 'quorate');
@@ -26,8 +28,7 @@ const { version, bin } = JSON.parse(readFileSync(join(installed, 'package.json')
   bin: { quorate: string };
 };
 const fixtures = join(repositoryRoot, 'test', 'compatibility', 'fixtures', process.argv[3] ?? version);
-// This fails if the version has fixtures, because they must never change.
-mkdirSync(fixtures);
+mkdirSync(fixtures, { recursive: true });
 
 async function write(
   t: TestContext,
@@ -39,6 +40,7 @@ async function write(
   const args = [...WITH_CLOCK, join(import.meta.dirname, 'writer-program.js'), JSON.stringify(nodes)];
   const writer = startProgram(t, process.execPath, args, {}, application);
   const [, tokens] = await writer.printed(/^tokens (.*)\n/m);
+  // This fails if the fixture exists, because it must never change.
   mkdirSync(join(fixtures, mode));
   writeFileSync(join(fixtures, mode, 'tokens.json'), `${tokens}\n`);
   beforeKill();
@@ -89,4 +91,24 @@ test('Redis mode', async (t) => {
     await server.kill();
     copy(server.files, `redis/data/${server.port}`);
   }
+});
+
+test('a backup of the library', async (t) => {
+  const [dataDir, file] = [temporaryDirectory(), join(temporaryDirectory(), 'backup')];
+  const run = (...args: readonly string[]): unknown =>
+    execFileSync(process.execPath, [...WITH_CLOCK, join(installed, bin.quorate), ...args, '--data-dir', dataDir]);
+  setClock(RECORDED_AT);
+  const given = [{ local: true, dataDir }, SMALL].map((value) => JSON.stringify(value));
+  const args = [join(import.meta.dirname, 'library-program.js'), ...given];
+  const writer = startProgram(t, process.execPath, args, {}, application);
+  await writer.printed(/^written$/m);
+  // The command of 0.1.0 needs a running instance, and cannot repair an actor.
+  if (basename(fixtures) !== '0.1.0') {
+    writer.kill('SIGTERM');
+    await writer.ended();
+    setClock(RECORDED_AT + 2 * MINUTE_MS);
+    run('actors', 'destroy', 'shelf', 'repaired', '--force');
+  }
+  run('backup', file);
+  writeFileSync(join(fixtures, 'library.jsonl.gz'), gzipSync(readFileSync(file)), { flag: 'wx' });
 });

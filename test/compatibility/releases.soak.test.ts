@@ -1,15 +1,8 @@
-/**
- * Runs the earlier releases against the stores that the current code has opened. The test builds each release from its
- * commit. `TESTS_RELEASES` names a directory that keeps those builds for the next run.
- */
+/** Runs the earlier releases against the stores that the current code has opened. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { kv, startQuorate, type QuorateOptions } from '../../kv/index.ts';
-import { forNpm } from '../../scripts/environment.ts';
-import { repositoryRoot } from '../../scripts/repository.ts';
 import { temporaryDirectory } from '../kit/directories.ts';
 import { COMMAND } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
@@ -17,38 +10,12 @@ import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { freeze, startProgram, type Program } from '../kit/programs.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../kit/redis-servers.ts';
 import { voterOptions } from './application.ts';
+import { directoryOf, VERSIONS } from './releases.ts';
 
-const COMMITS = {
-  '0.1.0': 'c5a1327ab3f703d988ddb68896d83cfba2eb0b5f',
-  '0.2.0': '8cfca2e7c120d51658114a2c7c563dea40615e93',
-};
-const RELEASES = process.env['TESTS_RELEASES'] ?? temporaryDirectory();
 /** The lease is the default one, because a running instance is recognized by its renewals. */
 const OPTIONS: QuorateOptions = { threads: 0, stopOnSignals: false };
 
 type Nodes = readonly QuorateOptions[];
-
-function install(directory: string, commit: string): void {
-  const run = (cwd: string, program: string, ...args: readonly string[]): unknown =>
-    execFileSync(program, args, { cwd, env: forNpm(), stdio: 'pipe' });
-  const source = temporaryDirectory();
-  run(source, 'git', 'clone', '--quiet', '--no-checkout', repositoryRoot, '.');
-  run(source, 'git', 'checkout', '--quiet', commit);
-  run(source, 'npm', 'pack');
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'package.json'), '{}');
-  // Both packages call themselves 0.1.0.
-  run(
-    directory,
-    'npm',
-    'install',
-    '--no-audit',
-    '--prefer-offline',
-    join(source, 'quorate-0.1.0.tgz'),
-    'pg',
-    'ioredis',
-  );
-}
 
 function startRelease(t: TestContext, directory: string, nodes: Nodes): Program {
   const options = JSON.stringify(nodes.map((own) => ({ ...OPTIONS, ...own })));
@@ -116,9 +83,8 @@ async function assertBackendTakenOver(
   assert.equal(await readLast([node]), 'before');
 }
 
-for (const [version, commit] of Object.entries(COMMITS)) {
-  const directory = join(RELEASES, version);
-  if (!existsSync(directory)) install(directory, commit);
+for (const version of VERSIONS) {
+  const directory = directoryOf(version);
 
   test(`${version} is locked out of a directory of local mode`, (t) =>
     assertDirectoriesTakenOver(t, directory, [{ local: true, dataDir: temporaryDirectory() }]));
