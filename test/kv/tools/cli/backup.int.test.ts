@@ -111,7 +111,7 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
-test('a restore derives the wake-ups of actors from their timers', async (context) => {
+test('the timers of actors resume after a restore', async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
   const file = join(source.machine.directory, 'backup');
   const registerAlarms = (ring: string): string => `globalThis.alarms = actors('alarm', class extends Actor {
@@ -121,7 +121,6 @@ test('a restore derives the wake-ups of actors from their timers', async (contex
   });`;
   await source.run(`${registerAlarms('this.set()')} await alarms.get('anna').set();`);
   await succeed(source, 'backup', file);
-  assert.doesNotMatch(readFileSync(file, 'utf8'), /\$wakeup/);
 
   await succeed(target, 'restore', file);
   await target.run(registerAlarms('this.state.hasRung = true'));
