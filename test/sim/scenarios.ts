@@ -1,9 +1,11 @@
 /** The list of all scenarios and subcommands that `npm run sim` can run. */
+import { catchesCommand } from './cli/catches.ts';
 import { CLUSTER_SCENARIOS } from './cluster/scenarios.ts';
 import { WALK_SCENARIO } from './directed/scenario.ts';
 import { EXHAUSTIVE_COMMAND } from './exhaustive/main.ts';
 import { POSTGRES_SCENARIOS } from './postgres/scenarios.ts';
 import { REDIS_SCENARIOS } from './redis/scenarios.ts';
+import { SHARD_SCENARIOS } from './shards/scenarios.ts';
 import type { Command, Scenario } from './scenario.ts';
 
 export const SCENARIOS: readonly Scenario[] = [
@@ -11,9 +13,10 @@ export const SCENARIOS: readonly Scenario[] = [
   ...CLUSTER_SCENARIOS,
   ...POSTGRES_SCENARIOS,
   ...REDIS_SCENARIOS,
+  ...SHARD_SCENARIOS,
 ];
 
-export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND];
+export const COMMANDS: readonly Command[] = [EXHAUSTIVE_COMMAND, catchesCommand(SCENARIOS)];
 
 /**
  * Returns the scenario with this name and the scenarios in the group `name/`. The name `all` matches every scenario.

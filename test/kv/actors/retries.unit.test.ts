@@ -1,10 +1,10 @@
-// @ts-nocheck
 /** Calls that the stub sends again after a failure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorIn, actorKey, encodeActor, type StoredActor } from '../../../kv/actors/record.ts';
-import { registersAt } from '../../../kv/coordination/registers.ts';
+import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
 import { innerOf } from '../../../runtime/internal.ts';
+import { sleep } from '../coordination/singletons/kit.ts';
 import { Counter, recordRun, runs, simulateActors, TYPE } from './kit.ts';
 
 test('after a crash during a call, the next owner runs the method with the same call id', () =>
@@ -33,17 +33,18 @@ test('after a crash between the write and the reply, the next owner returns the 
     assert.equal(runs.length, 2);
   }));
 
-test('a write fails after the register has changed, and the call runs in a new activation', () =>
+test('a commit fails after the log has been taken, and the call runs in a new activation', () =>
   simulateActors(Counter, {}, async ({ subjects, on, byRole }) => {
     const [, other] = await byRole();
     await on(other).add();
     await other.run(async (self) => {
       const pid = await subjects.pid('a');
-      const registers = registersAt(innerOf(self).scheduler);
-      await registers.change(actorKey(TYPE, 'a'), (found) =>
-        encodeActor({ ...(actorIn(found) as StoredActor), state: null }),
-      );
-      assert.equal(await subjects.get('a').add(10), 10);
+      const { map } = channelAt(innerOf(self).scheduler, TYPE).router;
+      // The log seems to belong to a host that has left, so it is recovered while its owner is still running.
+      const holder = { host: self.pid, claim: 'left', isLeaving: false };
+      await map.change(({ logs, owners }) => ({ logs: logs.with(owners[shardOfActor('a')] as number, holder) }));
+      await sleep(1000);
+      assert.equal(await subjects.get('a').add(10), 11);
       assert.ok(!pid.equals(await subjects.pid('a')));
     });
   }));

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
+import type * as ChannelModule from '../../../kv/actors/routing/channel.ts';
 import type * as LocalModule from '../../../kv/bucket/context.ts';
 import type * as ChangeLoopModule from '../../../kv/backends/change-loop.ts';
 import type * as RegistersModule from '../../../kv/backends/registers.ts';
@@ -17,6 +18,9 @@ import type * as PostgresModule from '../../../kv/backends/postgres/postgres.ts'
 import type * as WireModule from '../../../kv/bucket/wire.ts';
 import type * as LockMessagesModule from '../../../kv/coordination/lock-server/messages.ts';
 import type * as ThreadRegistersModule from '../../../kv/coordination/registers.ts';
+import type * as CommittedModule from '../../../kv/shards/committed-rows.ts';
+import type * as MapModule from '../../../kv/shards/shard-map.ts';
+import type * as OwnerModule from '../../../kv/shards/shard-owner.ts';
 import type * as ReplicaModule from '../../../kv/storage/replica.ts';
 import type * as ExitModule from '../../../runtime/term/exit-reason.ts';
 import type * as InternalModule from '../../../runtime/internal.ts';
@@ -50,6 +54,7 @@ export type System = Pick<
   | 'Paxtor'
   | 'DEFAULT_BUCKET'
 > &
+  Pick<typeof ChannelModule, 'channelAt'> &
   Pick<typeof ScriptsModule, 'SCRIPTS'> &
   Pick<typeof RedisModule, 'openRedis'> &
   Pick<typeof RegistersModule, 'KEEP'> &
@@ -62,6 +67,9 @@ export type System = Pick<
   Pick<typeof SupervisorsModule, 'GenServer' | 'Supervisor' | 'Next' | 'CallError' | 'StartError'> &
   Pick<typeof InternalModule, 'innerOf'> &
   Pick<typeof ThreadRegistersModule, 'registersAt'> &
+  Pick<typeof CommittedModule, 'CommittedRows'> &
+  Pick<typeof MapModule, 'FollowedMap'> &
+  Pick<typeof OwnerModule, 'ShardOwner'> &
   Pick<typeof ReplicaModule, 'storageAt'> &
   Pick<typeof ExitModule, 'Exit'>;
 
@@ -74,6 +82,7 @@ export interface ModuleReplacement {
 
 const MODULES = [
   'kv/index',
+  'kv/actors/routing/channel',
   'kv/bucket/context',
   'kv/backends/change-loop',
   'kv/backends/registers',
@@ -83,6 +92,9 @@ const MODULES = [
   'kv/bucket/wire',
   'kv/coordination/lock-server/messages',
   'kv/coordination/registers',
+  'kv/shards/committed-rows',
+  'kv/shards/shard-map',
+  'kv/shards/shard-owner',
   'kv/storage/replica',
   'runtime/internal',
   'runtime/term/exit-reason',

@@ -111,7 +111,7 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
-test('the timers of actors resume after a restore', async (context) => {
+test('the timer of a restored actor runs without a call', async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
   const file = join(source.machine.directory, 'backup');
   const registerAlarms = (ring: string): string => `globalThis.alarms = actors('alarm', class extends Actor {
