@@ -9,7 +9,8 @@ import { COMMAND } from '../kit/package.ts';
 import { freePort } from '../kit/ports.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { startProgram } from '../kit/programs.ts';
-import { skipWithoutRedis, urlsOf } from '../kit/redis-servers.ts';
+import { skipWithoutRedis, startServers, urlsOf } from '../kit/redis-servers.ts';
+import { unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 import { MINUTE_MS, OPTIONS, RECORDED_AT, startApplication, VALUE, voterOptions, type Tokens } from './application.ts';
@@ -156,6 +157,25 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
     for (const server of servers) assert.equal(await (await server.connect()).hGet('quorate:default', 'format'), '3');
   });
 }
+
+test(
+  'an old backup is restored into Postgres and Redis',
+  { skip: unlessSoak || skipWithoutPostgres() || skipWithoutRedis() },
+  async (t) => {
+    const [{ url }, redis] = [await PostgresServer.start(t), urlsOf(await startServers(t))];
+    const fixture = join(FIXTURES, '0.2.0', 'postgres');
+    for (const [node, target] of [
+      [{ postgres: url }, ['--postgres', url]],
+      [{ redis }, ['--redis', redis.join()]],
+    ] as const) {
+      setClock(RECORDED_AT + 10 * MINUTE_MS);
+      const args = [...WITH_CLOCK, COMMAND, 'restore', join(fixture, 'backup.jsonl'), ...target];
+      const restore = startProgram(t, process.execPath, args);
+      assert.equal(await restore.ended(), 0, restore.output());
+      await assertWhole(fixture, [node]);
+    }
+  },
+);
 
 test('negative control: a lost key or a lost pause fails the check', async () => {
   const local = join(FIXTURES, '0.1.0', 'local');
