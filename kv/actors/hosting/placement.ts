@@ -83,8 +83,8 @@ export class Placement {
     const wanted = this.#wanted;
     this.#wanted = new Map();
     try {
-      const migrated = whenMigrated(host.at);
-      if (migrated !== null && (await within(migrated, host.at.env, MOVE_MS)) === null) return false;
+      const migrated = whenMigrated(host.at)?.catch(() => null);
+      if (migrated !== undefined && (await within(migrated, host.at.env, MOVE_MS)) === null) return false;
       if (this.engine === null && !(await this.#isInUse(wanted.size > 0, isPoll))) return true;
       if (this.engine === null && (await isRestoring(host.at))) return false;
       if ([...wanted.keys()].some((shard) => host.map.current.owners[shard] !== FREE)) host.router.members.refresh();
