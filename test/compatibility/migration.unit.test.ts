@@ -156,6 +156,23 @@ test('one of several instances migrates, and failures, reports and repairs conti
     assert.equal(log.all('actor_repaired', { action: 'destroy' }).length, 1);
   }));
 
+test('a graceful stop does not wait for the migration, which another instance continues', () =>
+  simulate({ startsAt, storage: 'memory' }, async (cluster) => {
+    const [log, [first, second]] = [new LogRecorder(), cluster.nodes];
+    first.quorate.on('log', log.logger);
+    await first.run(() => load(LIBRARY));
+    await first.run(() => startLibrary(quorate));
+    await cluster.until(() => log.has('actors_migrating'));
+    await cluster.advance(150);
+    await cluster.stop(first);
+    const codes = ['actors_migrated', 'actors_migration_failed', 'locks_in_use'];
+    assert.deepEqual(
+      codes.filter((code) => log.has(code)),
+      [],
+    );
+    assert.deepEqual(await second.run(peek), { items: [3] });
+  }));
+
 test('a store without old actors costs two reads and no write', (t) =>
   simulate({ nodes: 1, storage: 'memory' }, ({ nodes: [node] }) =>
     node.run(async () => {
