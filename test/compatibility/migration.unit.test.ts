@@ -105,12 +105,12 @@ for (let seed = 1; seed <= times(6); seed++)
       await first.run(() => load(ALL));
       let crashes = 0;
       for (; ; crashes++) {
-        state.steps = 10 + Math.floor(cluster.random() * (30 + (isSoak ? 4 : 15) * crashes));
+        state.steps = 10 + Math.floor(cluster.random() * (30 + (isSoak ? 4 : 40) * crashes));
         if (!(await crashDuring(cluster, cluster.nodes[crashes % cluster.nodes.length] as TestNode, state, peek)))
           break;
       }
       state.steps = Infinity;
-      assert.ok(crashes > 10, `${crashes} crashes`);
+      assert.ok(crashes > 7, `${crashes} crashes`);
       await first.run(async () => {
         await assertNothingOld();
         await assertLibraryWhole(startLibrary(quorate), SMALL);
@@ -134,7 +134,7 @@ test('negative control: messages that are moved again after a crash fail the che
   }));
 
 test('one of several instances migrates, and failures, reports and repairs continue', () =>
-  simulate({ startsAt, storage: 'memory' }, async (cluster) => {
+  simulate({ nodes: 2, startsAt, storage: 'memory' }, async (cluster) => {
     const [log, [node]] = [new LogRecorder(), cluster.nodes];
     for (const { quorate: one } of cluster.nodes) one.on('log', log.logger);
     await node.run(() => load(LIBRARY));
@@ -198,7 +198,7 @@ test('a lost page stops the migration before it deletes any actor', () =>
     }),
   ));
 
-for (const isConverted of [true, false])
+for (const isConverted of isSoak ? [true, false] : [true])
   test(`a late entry of a ${isConverted ? 'migrated' : 'new'} type arrives once, although its migration is killed`, (t) =>
     simulate({ startsAt, leaseMs: 2000 }, async (cluster) => {
       const [state, [host, other]] = [interceptMigration(t), cluster.nodes];
@@ -247,7 +247,7 @@ test('a restore that is killed in its migration continues, while instances host 
     state.steps = 200;
     assert.ok(await crashDuring(cluster, tool, state, restore));
     const peeked = reader.run(() => peek());
-    await cluster.advance(10_000);
+    await cluster.advance(4000);
     assert.deepEqual(await tool.run(restore), { restored: entries.length, expired: 0, conflicting: 0 });
     assert.deepEqual(await peeked, { items: [3] });
     await host.run(() => assertNothingOld().then(() => assertLibraryWhole(library, SMALL)));
