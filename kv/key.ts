@@ -115,7 +115,10 @@ function tooLarge(root: string, given: unknown, bytes: number | string): Checked
 /** A term up to this size cannot exceed the decoder's limits, so it needs no trial decoding. */
 const ALWAYS_DECODABLE_BYTES = 16 * 1024;
 
-/** Checks that readers will be able to decode the term. It throws the decoder's error if they will not. Plain data needs no `decode`. */
+/**
+ * Checks that readers will be able to decode the term. It throws the decoder's error if they will not. Plain data needs
+ * no `decode`.
+ */
 function storable(
   root: string,
   given: unknown,

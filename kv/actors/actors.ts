@@ -4,35 +4,40 @@
  */
 import type { Pid } from '../../runtime/index.ts';
 import { currentSelf, currentEnv, refuseNextTurn, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
-import { unwrapChecked, encodeValue } from '../key.ts';
+import { admit } from '../calls/capacity.ts';
+import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
 import { closedGate, ownPromise } from '../calls/output-gate.ts';
 import { currentScheduler } from '../calls/scheduler.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
 import { isServiceExpected, noServiceError } from '../coordination/lock-server/client.ts';
 import { registersAt } from '../coordination/registers.ts';
 import { ignoreStoreError } from '../coordination/retry.ts';
-import { assertValidOptions, SIGNAL_ONLY } from '../calls/options.ts';
-import { admit } from '../calls/capacity.ts';
+import { unwrapChecked, encodeValue } from '../key.ts';
 import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
-import { channelAt } from './routing/channel.ts';
+import { labelOf, assertActorKey } from './address.ts';
+import { OPEN, PID, PROBE, REPAIR, CALL_MS_MAX } from './call.ts';
 import { probeWhileAwaited, PROBE_MS } from './calls/cycles.ts';
-import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './events/events.ts';
+import { channelAt } from './client/channel.ts';
+import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './client/events.ts';
+import { listing, type Listing } from './client/listing.ts';
+import { createSender, registerReceivers, type Receivers } from './client/send.ts';
+import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './client/stored-actors.ts';
+import { createStub } from './client/stub.ts';
+import { watchActor } from './client/watch-view.ts';
 import { superviseHost, type LocalType } from './hosting/host.ts';
-import { listing, type Listing } from './listing.ts';
+import type { Repair } from './hosting/repair.ts';
 import { listParked, type ParkedMessage } from './messages/parked.ts';
-import { createSender, registerReceivers, type Receivers } from './messages/send.ts';
-import { labelOf } from './address.ts';
-import { OPEN, PID, PROBE, REPAIR } from './calls/call.ts';
-import { assertCallOptions, CALL_MS_MAX, define } from './options.ts';
-import type { ActorCallOptions, ActorSendOptions, ActorsOptions, Definition } from './options.ts';
+import {
+  assertCallOptions,
+  define,
+  type ActorCallOptions,
+  type ActorSendOptions,
+  type ActorsOptions,
+  type Definition,
+} from './options.ts';
 import { ClassProfile } from './state/profile.ts';
-import { assertActorKey } from './address.ts';
-import type { Repair } from './storage/repair.ts';
-import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './state/stored-actors.ts';
-import { createStub } from './stub.ts';
-import { traceRequest } from './tracing.ts';
 import { transactionInContext, type Probe } from './state/transaction.ts';
-import { watchActor } from './state/watch-view.ts';
+import { traceRequest } from './tracing.ts';
 
 /** The actors of one type. A key is a string of up to 1,024 characters. */
 export interface Actors<A extends Actor> {

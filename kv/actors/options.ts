@@ -1,5 +1,4 @@
 /** The options of `actors` and of its stubs. An invalid option causes an `invalid_value` error that names it. */
-import { isName } from '../key.ts';
 import {
   assertValidOptions,
   BOOLEAN,
@@ -10,10 +9,12 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../calls/options.ts';
-import { isString } from '../servers/shape.ts';
 import { assertArgument } from '../coordination/error-messages.ts';
+import { isName } from '../key.ts';
+import { isString } from '../servers/shape.ts';
 import { Actor, methodsOf, type ActorClass, type ActorMessageOptions, type ActorMigrations } from './actor.ts';
-import { isSqlRunner, type SqlRunner } from './messages/sql-transaction.ts';
+import { CALL_MS_MAX } from './call.ts';
+import { isSqlRunner, type SqlRunner } from './transactions/sql-transaction.ts';
 
 /** The options of `actors`. They apply to this instance of the application. */
 export interface ActorsOptions<Method = never> {
@@ -84,9 +85,6 @@ export interface Definition extends Required<Omit<ActorsOptions, 'readOnly'>> {
   readonly stateVersion: number;
   readonly migrations: ActorMigrations;
 }
-
-/** No caller waits longer, so the results of calls can be forgotten and a method that takes longer is stuck. */
-export const CALL_MS_MAX = 300_000;
 
 const TIMEOUT: OptionRule = [
   (ms) => isPositive(ms) && ms <= CALL_MS_MAX,

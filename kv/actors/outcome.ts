@@ -1,8 +1,8 @@
 /** How a method has ended, in the form in which it is stored and sent. */
 import { fitError, messageOf, stackLines } from '../../runtime/internal.ts';
+import { fromSentError, toSentError, type SentError } from '../coordination/lock-server/messages.ts';
 import type { StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../key.ts';
-import { fromSentError, toSentError, type SentError } from '../coordination/lock-server/messages.ts';
 
 /** How a call ended. It is encoded at once, because the next call may change the objects that it refers to. */
 export type Outcome = string;

@@ -29,7 +29,9 @@ export function numberAt(bytes: string, at: number): number {
   return number;
 }
 
-/** UTF-8, except that half of a surrogate pair is encoded like a character, so that no two texts have the same bytes. */
+/**
+ * UTF-8, except that half of a surrogate pair is encoded like a character, so that no two texts have the same bytes.
+ */
 export function bytesOfText(text: string): string {
   if (ASCII.test(text)) return text;
   const encode = (part: string, i: number): string => {

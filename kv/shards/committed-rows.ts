@@ -1,4 +1,6 @@
-/** Reads committed rows on any thread, also while no host runs: first the log, then the registers (PROTOCOL.md, 11.7). */
+/**
+ * Reads committed rows on any thread, also while no host runs: first the log, then the registers (PROTOCOL.md, 11.7).
+ */
 import type { Pid } from '../../runtime/index.ts';
 import type { Registers } from '../backends/registers.ts';
 import { LogRegisters } from './log-format.ts';

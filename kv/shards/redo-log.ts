@@ -1,4 +1,6 @@
-/** A redo log, as its owner writes it. Every write expects a version from before any takeover (PROTOCOL.md, 11.2, 11.3). */
+/**
+ * A redo log, as its owner writes it. Every write expects a version from before any takeover (PROTOCOL.md, 11.2, 11.3).
+ */
 import assert from 'node:assert/strict';
 import { bytesOf, type RegisterKey, type Registers } from '../backends/registers.ts';
 import { shardError } from './error-messages.ts';

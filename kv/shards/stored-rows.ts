@@ -1,4 +1,6 @@
-/** The rows that have been applied. Each is a register with the stamp of the batch that wrote it (PROTOCOL.md, 11.5). */
+/**
+ * The rows that have been applied. Each is a register with the stamp of the batch that wrote it (PROTOCOL.md, 11.5).
+ */
 import type { Registers, RegisterState, Swapped } from '../backends/registers.ts';
 import { sortable } from './bytes.ts';
 import type { Query, Row, RowPage } from './pages.ts';

@@ -5,7 +5,7 @@ import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { ACTOR_ERRORS } from '../../kv/actors/error-messages.ts';
-import { TRANSACTION_ERRORS } from '../../kv/actors/messages/open-transaction.ts';
+import { TRANSACTION_ERRORS } from '../../kv/actors/transactions/open-transaction.ts';
 import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';

@@ -5,7 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { channelAt } from '../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../kv/actors/client/channel.ts';
 import { registersAt } from '../../kv/coordination/registers.ts';
 import * as library from '../../kv/index.ts';
 import { Random } from '../../kv/tools/testing/random.ts';

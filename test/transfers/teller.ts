@@ -1,5 +1,5 @@
 /** The client of the bank in one instance. It notes all that it asks for and sees, and books.ts checks the notes. */
-import type { SqlQuery } from '../../kv/actors/messages/open-transaction.ts';
+import type { SqlQuery } from '../../kv/actors/transactions/open-transaction.ts';
 import type { Actors, StoreError } from '../../kv/index.ts';
 import { DECLINED, type Account, type Entry, type Payment, type Statement, type Surroundings } from './account.ts';
 import type { Order } from './orders.ts';

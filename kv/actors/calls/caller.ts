@@ -9,11 +9,11 @@ import { fromSentError } from '../../coordination/lock-server/messages.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { StoreError } from '../../errors.ts';
 import { labelOf } from '../address.ts';
+import { PROBE, type ActorAnswer, type ActorRequest, type SentCall } from '../call.ts';
+import { capacityAt, type CallBudget } from '../capacity.ts';
 import { actorError } from '../error-messages.ts';
-import { capacityAt, type CallBudget } from '../hosting/capacity.ts';
 import { hasReturned, valueOf } from '../outcome.ts';
 import type { Router } from '../routing/router.ts';
-import { PROBE, type ActorAnswer, type ActorRequest, type SentCall } from './call.ts';
 
 interface PendingCall {
   readonly request: ActorRequest;

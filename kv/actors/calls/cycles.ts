@@ -8,8 +8,8 @@
 import { hasCode } from '../../../runtime/index.ts';
 import type { Scheduler, Timer } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
+import type { ActorCall, PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
-import type { ActorCall, PathStep } from './call.ts';
 import type { Probe, Transaction } from '../state/transaction.ts';
 
 const FIRST_PROBE_MS = 200;

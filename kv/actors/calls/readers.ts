@@ -1,13 +1,13 @@
 /** Runs read-only methods beside the actor's turn, each on a snapshot that is durable. */
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { CALL_MS_MAX } from '../call.ts';
 import { actorError } from '../error-messages.ts';
-import type { Turns } from '../hosting/turns.ts';
-import { CALL_MS_MAX } from '../options.ts';
 import { failed, type Outcome } from '../outcome.ts';
 import type { Storage } from '../rows/storage.ts';
 import type { Invocation } from '../state/instance.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import type { Runner } from './runner.ts';
+import type { Turns } from './turns.ts';
 
 export interface ReadActor {
   readonly at: Scheduler;

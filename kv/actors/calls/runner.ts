@@ -7,13 +7,12 @@
 import { Exit } from '../../../runtime/index.ts';
 import { innerOf, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
+import { CALL_MS_MAX, OPEN, PID, type ActorAnswer, type ActorCall } from '../call.ts';
 import { actorError } from '../error-messages.ts';
-import type { Message } from '../messages/message.ts';
-import { CALL_MS_MAX } from '../options.ts';
+import type { Message } from '../message.ts';
 import { failed, hasReturned, returned, type Outcome } from '../outcome.ts';
 import type { ActorInstance, Finish, Invocation } from '../state/instance.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import { OPEN, PID, type ActorAnswer, type ActorCall } from './call.ts';
 import { IdempotencyKeys } from './idempotency.ts';
 
 const NO_PATH: Invocation['path'] = [];

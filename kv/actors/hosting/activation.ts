@@ -1,16 +1,20 @@
 /** An actor in memory: its record, its queue of calls, and the parts that few actors need, which are created late. */
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
-import { type LocalProcess, type Scheduler, type Timer } from '../../../runtime/internal.ts';
+import type { LocalProcess, Scheduler, Timer } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import type { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
 import { labelOf } from '../address.ts';
-import { PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall } from '../calls/call.ts';
+import { PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall } from '../call.ts';
 import { cycleError, followProbe, type ProbedActor } from '../calls/cycles.ts';
 import { runReader } from '../calls/readers.ts';
 import { Runner } from '../calls/runner.ts';
+import { Turns, type TurnTaker } from '../calls/turns.ts';
+import type { Capacity, Resident } from '../capacity.ts';
+import { createMethodSender } from '../client/send.ts';
 import { actorError } from '../error-messages.ts';
-import type { Outgoing } from '../messages/message.ts';
+import type { Outgoing } from '../message.ts';
+import type { Quarantine } from '../messages/quarantine.ts';
 import { Tasks } from '../messages/tasks.ts';
 import type { Definition } from '../options.ts';
 import { failed, returned } from '../outcome.ts';
@@ -20,12 +24,9 @@ import { ActorInstance } from '../state/instance.ts';
 import type { ClassProfile } from '../state/profile.ts';
 import type { Transaction } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import { planRepair, type Repair } from '../storage/repair.ts';
-import type { Capacity, Resident } from './capacity.ts';
 import type { HostedShard } from './hosted-shard.ts';
 import { ActivationInfo } from './inspection.ts';
-import type { Quarantine } from './quarantine.ts';
-import { Turns, type TurnTaker } from './turns.ts';
+import { planRepair, type Repair } from './repair.ts';
 
 export interface ActivationHost {
   readonly at: Scheduler;
@@ -248,7 +249,12 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
   #createRunner(): Runner {
     const [{ at, record }, host] = [this, this.#host];
     const self = at.find(at.spawn(ignoreMessages, { link: true }, host.process)) as LocalProcess;
-    const writes = { record, rows: () => this.storage, send: (outgoing: Outgoing): void => host.send(outgoing) };
+    const writes = {
+      record,
+      rows: () => this.storage,
+      sender: createMethodSender,
+      send: (outgoing: Outgoing): void => host.send(outgoing),
+    };
     const instance = new ActorInstance(self, host.profile, writes);
     self.server = new ActivationInfo(host.process.pid, instance);
     return new Runner(self, host.process, instance, record);

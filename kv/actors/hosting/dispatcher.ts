@@ -4,11 +4,11 @@
  */
 import type { Scheduler, Timer } from '../../../runtime/internal.ts';
 import { textOfBytes } from '../../shards/bytes.ts';
+import { Slots } from '../messages/slots.ts';
 import type { RecordStore } from '../storage/record-store.ts';
 import type { RowQueue } from '../storage/row-queue.ts';
 import type { SCHEDULES } from '../storage/shard-record.ts';
 import type { HostedShard } from './hosted-shard.ts';
-import { Slots } from './slots.ts';
 
 /** The slot of one piece of work. */
 export interface Claim {
@@ -81,7 +81,7 @@ export class Dispatcher {
       if (nextMs === null) break;
       waitMs = Math.min(waitMs, nextMs);
     }
-    for (const shard of served) this.#shards.delete(shard) && this.#shards.add(shard);
+    for (const shard of served) if (this.#shards.delete(shard)) this.#shards.add(shard);
     this.#dispatchAfter(waitMs);
   }
 
@@ -132,7 +132,7 @@ export class Dispatcher {
       await slots.take();
     };
     // The work changes the schedule, which is being read.
-    await null;
+    await Promise.resolve();
     await this.#work.run(shard, key, { share, yieldUntil });
     slots.free();
     share();

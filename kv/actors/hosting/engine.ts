@@ -1,12 +1,16 @@
-/** Runs the actors of the shards that one host has acquired through its log: their calls, messages, tasks and timers. */
+/**
+ * Runs the actors of the shards that one host has acquired through its log: their calls, messages, tasks and timers.
+ */
 import { sleep, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import type { Row } from '../../shards/pages.ts';
 import type { ShardOwner } from '../../shards/shard-owner.ts';
+import type { Turns } from '../calls/turns.ts';
+import { capacityAt, type Capacity } from '../capacity.ts';
+import type { Outgoing } from '../message.ts';
 import { deliverMessages } from '../messages/deliverer.ts';
 import type { IntakeHost } from '../messages/intake.ts';
-import type { Outgoing } from '../messages/message.ts';
 import { Outbox } from '../messages/outbox.ts';
 import type { ClassProfile } from '../state/profile.ts';
 import { RecordStore } from '../storage/record-store.ts';
@@ -14,10 +18,8 @@ import { SCHEDULES } from '../storage/shard-record.ts';
 import { wake } from '../timers/wake.ts';
 import type { Activation, ActivationHost } from './activation.ts';
 import { Activations } from './activations.ts';
-import { capacityAt, type Capacity } from './capacity.ts';
 import { Dispatcher, type Claim, type Work } from './dispatcher.ts';
 import { HostedShard, type ShardSite } from './hosted-shard.ts';
-import type { Turns } from './turns.ts';
 
 export interface EngineHost extends ShardSite {
   readonly process: LocalProcess;

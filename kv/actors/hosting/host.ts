@@ -13,7 +13,7 @@ import { asStoreError, StoreError } from '../../errors.ts';
 import { markInternal, sleepInProcess } from '../../servers/processes.ts';
 import type { Row } from '../../shards/pages.ts';
 import type { FollowedMap } from '../../shards/shard-map.ts';
-import { channelAt } from '../routing/channel.ts';
+import { channelAt } from '../client/channel.ts';
 import { isRequests, type Exchanges } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
 import type { ClassProfile } from '../state/profile.ts';

@@ -1,8 +1,8 @@
 /** A shard on its host: whether it serves, and what runs in it. It moves only at a moment when nothing runs. */
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { Intake, type IntakeHost } from '../messages/intake.ts';
+import { Quarantine, type WorkingShard } from '../messages/quarantine.ts';
 import type { ShardRecord } from '../storage/shard-record.ts';
-import { Quarantine, type WorkingShard } from './quarantine.ts';
 
 export interface ShardSite {
   readonly at: Scheduler;

@@ -1,4 +1,6 @@
-/** The metrics of a host. It knows the counts of its own shards, and hears from the other hosts about parked messages. */
+/**
+ * The metrics of a host. It knows the counts of its own shards, and hears from the other hosts about parked messages.
+ */
 import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { Exchanges } from '../routing/link.ts';

@@ -11,11 +11,11 @@ import { ALL_SHARDS, FREE } from '../../shards/shard-map.ts';
 import { ShardOwner, type ShardHost } from '../../shards/shard-owner.ts';
 import { pause, within } from '../../waiting.ts';
 import { whenMigrated } from '../migration/gate.ts';
+import { recoverLogs } from '../recovery/recovery.ts';
+import { isRestoring } from '../recovery/restoring.ts';
 import type { Router } from '../routing/router.ts';
 import { Engine, type EngineHost } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
-import { recoverLogs } from './recovery.ts';
-import { isRestoring } from './restoring.ts';
 
 export interface PlacedHost extends EngineHost, ShardHost {
   readonly router: Router;

@@ -6,26 +6,17 @@ import { shardOfActor } from '../../coordination/placement/choice.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Row } from '../../shards/pages.ts';
 import { labelOf } from '../address.ts';
-import {
-  callOf,
-  PROBE,
-  refused,
-  REPAIR,
-  RETRY,
-  type ActorAnswer,
-  type ActorCall,
-  type SentCall,
-} from '../calls/call.ts';
+import { callOf, PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall, type SentCall } from '../call.ts';
+import { capacityAt, type CallBudget } from '../capacity.ts';
+import { POLL_MS } from '../client/watch.ts';
 import { actorError } from '../error-messages.ts';
 import { returned } from '../outcome.ts';
 import { Batches, CHANGED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
 import { stateTooNew } from '../state/opened-state.ts';
 import type { ClassProfile } from '../state/profile.ts';
-import { POLL_MS } from '../state/watch.ts';
 import { stateVersionOf } from '../storage/head.ts';
 import type { Activation } from './activation.ts';
-import { capacityAt, type CallBudget } from './capacity.ts';
 import type { Engine } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
 import type { Placement } from './placement.ts';

@@ -7,9 +7,9 @@ import type { CommittedRows } from '../../shards/committed-rows.ts';
 import type { Mailboxes } from '../../shards/mailboxes.ts';
 import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
+import { parcelsIn } from '../message.ts';
 import { headIn } from '../storage/head.ts';
 import { headKey } from '../storage/row-keys.ts';
-import { parcelsIn } from './message.ts';
 
 /** A sender counts a backlog about this many times while it fills it. */
 const COUNTS_PER_BACKLOG = 16;

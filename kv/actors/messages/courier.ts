@@ -8,8 +8,8 @@ import { registersAt } from '../../coordination/registers.ts';
 import { field } from '../../shards/bytes.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { ALL_SHARDS } from '../../shards/shard-map.ts';
+import { encodeParcel, type Parcel } from '../message.ts';
 import type { Router } from '../routing/router.ts';
-import { encodeParcel, type Parcel } from './message.ts';
 
 export interface Posted {
   readonly parcel: Parcel;
@@ -114,7 +114,8 @@ export class Courier<P extends Posted> {
 
   async #store(shard: number, parcels: readonly Parcel[], mayBeStored: boolean): Promise<void> {
     const stream = this.#stream;
-    // With its first position, a batch would precede the entry of a transaction that had committed before its last send.
+    // With its first position, a batch would precede the entry of a transaction that had committed before its last
+    // send.
     const name = stream.epoch() + stream.id + parcels.at(-1)?.[0];
     const bytes = field(stream.id) + parcels.map(encodeParcel).join('');
     this.#drained.delete(shard);

@@ -1,8 +1,8 @@
 /** Retries a parked message or timer, and discards a message wherever it waits. */
 import { rangeOfPrefix } from '../../order.ts';
 import { scanRows } from '../../shards/pages.ts';
+import { encodeMessage, messageIn } from '../message.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import { encodeMessage, messageIn } from './message.ts';
 import { parkedIn } from './parked.ts';
 
 /** The changes that can be made to one message. `touch` must follow. */

@@ -1,13 +1,13 @@
 /** Runs the messages in the inbox of one actor, in order. A message leaves the inbox in the commit of its effects. */
 import type { Runner } from '../calls/runner.ts';
-import { crashOutcome, type Quarantine } from '../hosting/quarantine.ts';
-import type { Turns } from '../hosting/turns.ts';
+import type { Turns } from '../calls/turns.ts';
+import { encodeMessage, messageIn, type Message } from '../message.ts';
 import { failureCodeOf, hasReturned, type Outcome } from '../outcome.ts';
 import type { Queued } from '../storage/row-queue.ts';
 import { withdrawReport } from './decisions.ts';
 import { onFailure, type FailingActor } from './failures.ts';
-import { encodeMessage, messageIn, type Message } from './message.ts';
 import { park } from './parked.ts';
+import { crashOutcome, type Quarantine } from './quarantine.ts';
 
 export interface Receiver extends FailingActor {
   readonly runner: Runner;

@@ -2,12 +2,12 @@
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
-import { attemptsAfter } from '../hosting/quarantine.ts';
+import type { Message } from '../message.ts';
 import type { Definition } from '../options.ts';
 import { failureCodeOf, failureOf, type Outcome } from '../outcome.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import type { Message } from './message.ts';
 import { park } from './parked.ts';
+import { attemptsAfter } from './quarantine.ts';
 
 export interface FailingActor {
   readonly at: Scheduler;

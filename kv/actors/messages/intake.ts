@@ -1,11 +1,11 @@
 /** Puts the messages that reach one shard into the inboxes of its actors, each once (PROTOCOL.md, 11.16 to 11.18). */
 import type { Env } from '../../../runtime/index.ts';
 import type { Entry, Mailboxes } from '../../shards/mailboxes.ts';
-import { SESSION_MS } from '../calls/results.ts';
-import type { ActorRecord } from '../storage/record.ts';
+import { LOG_STREAM, parcelsIn, sentMsIn, type Parcel } from '../message.ts';
 import type { RecordStore } from '../storage/record-store.ts';
+import type { ActorRecord } from '../storage/record.ts';
+import { SESSION_MS } from '../storage/results.ts';
 import type { ShardRecord } from '../storage/shard-record.ts';
-import { LOG_STREAM, parcelsIn, sentMsIn, type Parcel } from './message.ts';
 
 export interface IntakeHost {
   readonly store: RecordStore;

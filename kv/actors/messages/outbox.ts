@@ -8,10 +8,10 @@ import { rangeOfPrefix } from '../../order.ts';
 import { bytesOfText, field, sortable, textOfBytes } from '../../shards/bytes.ts';
 import { scanRows } from '../../shards/pages.ts';
 import type { ShardOwner } from '../../shards/shard-owner.ts';
+import { encodeMessage, encodeParcel, LOG_STREAM, parcelsIn, type Outgoing, type Parcel } from '../message.ts';
 import { routerAt } from '../routing/router.ts';
 import { outboxPrefix } from '../storage/row-keys.ts';
 import { Courier, type Posted, type Stream } from './courier.ts';
-import { encodeMessage, encodeParcel, LOG_STREAM, parcelsIn, type Outgoing, type Parcel } from './message.ts';
 
 /** Actors start no method while more than this is on its way. */
 const BYTES_MAX: number = 4 << 20;

@@ -6,10 +6,10 @@ import { rangeOfPrefix } from '../../order.ts';
 import { field, fieldsIn } from '../../shards/bytes.ts';
 import type { CommittedRows } from '../../shards/committed-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
+import { encodeMessage, messageIn, type Message } from '../message.ts';
 import { failureOf, threw, valueOf, type Outcome } from '../outcome.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { PARKED, tagOf } from '../storage/row-keys.ts';
-import { encodeMessage, messageIn, type Message } from './message.ts';
 
 /**
  * A message or a timer that has used up its attempts, or a message that has waited for a deploy for a minute. Pass it

@@ -8,16 +8,18 @@ import { asStoreError, StoreError } from '../../errors.ts';
 import { randomId } from '../../random-id.ts';
 import { field, sortable } from '../../shards/bytes.ts';
 import type { CommittedRows } from '../../shards/committed-rows.ts';
+import { encodeMessage, encodeParcel, type Outgoing, type Parcel } from '../message.ts';
 import type { Router } from '../routing/router.ts';
 import { Backlogs } from './backlogs.ts';
 import { Courier, type Posted, type Stream } from './courier.ts';
-import { encodeMessage, encodeParcel, type Outgoing, type Parcel } from './message.ts';
 
 interface Send extends Posted {
   readonly backlogMax: number;
 }
 
-/** The longest pause between two polls for an entry of the application's transaction. After it, hosts find the entry. */
+/**
+ * The longest pause between two polls for an entry of the application's transaction. After it, hosts find the entry.
+ */
 const POLL_MS_MAX = 4000;
 /** A rollback leaves no trace, so an entry that has not appeared is expected for this long. */
 const TRANSACTION_MS_MAX = 3_600_000;

@@ -1,12 +1,12 @@
 /** Runs the messages to an actor's read-only methods, outside its turn. A task is a row until it has succeeded. */
 import type { TimerHandle } from '../../../runtime/index.ts';
 import { runReader, type ReadActor } from '../calls/readers.ts';
-import { crashOutcome } from '../hosting/quarantine.ts';
+import { encodeMessage, messageIn, type Message } from '../message.ts';
 import { hasReturned, type Outcome } from '../outcome.ts';
 import type { Queued } from '../storage/row-queue.ts';
 import type { Receiver } from './deliverer.ts';
 import { onFailure } from './failures.ts';
-import { encodeMessage, messageIn, type Message } from './message.ts';
+import { crashOutcome } from './quarantine.ts';
 
 interface Running {
   readonly id: string;

@@ -2,7 +2,7 @@
 import { messageOf, sleep, type Scheduler } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import { isTransient } from '../../coordination/retry.ts';
-import { isRestoring } from '../hosting/restoring.ts';
+import { isRestoring } from '../recovery/restoring.ts';
 import { migrate, needsMigration } from './migrate.ts';
 
 const RESTORE_POLL_MS = 1000;

@@ -4,7 +4,7 @@ import { firstStringOf } from '../../order.ts';
 import type { Row } from '../../shards/pages.ts';
 import { encodeKeyRow } from '../calls/idempotency.ts';
 import { encodeEvent } from '../events/event-log.ts';
-import { encodeMessage, type Message } from '../messages/message.ts';
+import { encodeMessage, type Message } from '../message.ts';
 import { park } from '../messages/parked.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { eventKey, IDEMPOTENCY_KEYS, storagePrefix } from '../storage/row-keys.ts';

@@ -3,8 +3,8 @@ import { isPid, type Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Changes } from '../../shards/pages.ts';
-import type { ActorAnswer, SentCall } from '../calls/call.ts';
-import type { Parcel } from '../messages/message.ts';
+import type { ActorAnswer, SentCall } from '../call.ts';
+import type { Parcel } from '../message.ts';
 
 /** By kind, a request and its answer. */
 export interface Exchanges {

@@ -13,8 +13,8 @@ import {
   sortPrefixOf,
   type SortKey,
 } from '../../order.ts';
-import { assertItemSize } from '../item-size.ts';
 import { listRows, pageOfMap, withChanges, type ReadPage, type RowSource } from '../../shards/pages.ts';
+import { assertItemSize } from '../item-size.ts';
 
 /** What a collection can use as a key. Numbers come first, followed by dates, strings and arrays. */
 export type RowKey = string | number | bigint | Date | readonly RowKey[];

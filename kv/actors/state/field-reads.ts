@@ -1,6 +1,7 @@
 /** Observes which of the fields that a state lacks are read by `onActivate`. */
 import { setField } from '../../../runtime/internal.ts';
-import { fieldAt, hasFields, type FieldPath, type Fields } from './fields.ts';
+import type { FieldPath } from '../storage/head.ts';
+import { fieldAt, hasFields, type Fields } from './fields.ts';
 
 const TRACE_MAX = 1000;
 

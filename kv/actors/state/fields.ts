@@ -3,9 +3,7 @@
  * deleted by the actor or added by a later version of the class, and only the record can tell which.
  */
 import { isPlain, setField } from '../../../runtime/internal.ts';
-
-/** The names that lead to a field through nested plain objects. */
-export type FieldPath = readonly string[];
+import type { FieldPath } from '../storage/head.ts';
 
 /** An initial state with random names would add a deletion in every activation. */
 const FOREIGN_MAX = 1000;

@@ -11,8 +11,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../../runtime/internal.ts';
 import { StoreError } from '../../errors.ts';
 import { actorError } from '../error-messages.ts';
+import type { FieldPath } from '../storage/head.ts';
 import { FieldReads } from './field-reads.ts';
-import { fieldAt, findField, isEmpty, ownerOf, type FieldPath } from './fields.ts';
+import { fieldAt, findField, isEmpty, ownerOf } from './fields.ts';
 
 const nameOf = (path: FieldPath): string => JSON.stringify(path);
 

@@ -12,35 +12,34 @@ import {
   type Scheduler,
 } from '../../../runtime/internal.ts';
 import { runBehind } from '../../calls/output-gate.ts';
-import { StoreError } from '../../errors.ts';
-import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
-import type { SortKey } from '../../order.ts';
 import { assertArgument } from '../../coordination/error-messages.ts';
 import { log } from '../../coordination/log-messages.ts';
 import { countRun, type RunCount } from '../../coordination/run-counts.ts';
+import { StoreError } from '../../errors.ts';
+import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
+import type { SortKey } from '../../order.ts';
 import { construct, type Actor, type ActorContext, type ActorMessageOptions } from '../actor.ts';
-import { Aliases } from './aliases.ts';
-import { encodeState } from './encode-state.ts';
+import { labelOf } from '../address.ts';
+import { OPEN, type PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
 import { appendEvents } from '../events/event-log.ts';
-import { HookTrial } from './hook-trial.ts';
 import { assertItemSize } from '../item-size.ts';
-import { LiveState, type StateKeeper } from './live-state.ts';
-import { failed, hasReturned, returned, threw, type Outcome } from '../outcome.ts';
-import { labelOf } from '../address.ts';
-import { OPEN, type PathStep } from '../calls/call.ts';
-import { OpenedState } from './opened-state.ts';
+import type { Outgoing } from '../message.ts';
 import { DELAY } from '../options.ts';
-import type { ClassProfile } from './profile.ts';
-import type { ActorRecord } from '../storage/record.ts';
-import type { ActorTimer } from '../storage/head.ts';
+import { failed, hasReturned, returned, threw, type Outcome } from '../outcome.ts';
 import type { RowAccess } from '../rows/collection.ts';
 import type { RowSnapshot, Storage } from '../rows/storage.ts';
-import type { Outgoing } from '../messages/message.ts';
-import { RunningMethods } from './running-methods.ts';
-import { createMethodSender } from '../messages/send.ts';
-import { Snapshot, tryEncode } from './snapshot.ts';
+import type { ActorTimer } from '../storage/head.ts';
+import type { ActorRecord } from '../storage/record.ts';
 import { traceMethod } from '../tracing.ts';
+import { Aliases } from './aliases.ts';
+import { encodeState } from './encode-state.ts';
+import { HookTrial } from './hook-trial.ts';
+import { LiveState, type StateKeeper } from './live-state.ts';
+import { OpenedState } from './opened-state.ts';
+import type { ClassProfile } from './profile.ts';
+import { RunningMethods } from './running-methods.ts';
+import { Snapshot, tryEncode } from './snapshot.ts';
 import { Transaction, type TransactionOwner, type Writes } from './transaction.ts';
 
 export interface Invocation {
@@ -62,6 +61,8 @@ export type Finish<T> = (outcome: Outcome) => T;
 export interface Effects {
   readonly record: ActorRecord;
   rows(): Storage;
+  /** Returns the stub of `this.send`, which adds its messages to the transaction that `current` returns. */
+  sender(to: object, key: string, options: ActorMessageOptions, current: () => Transaction): object;
   send(outgoing: Outgoing): void;
 }
 
@@ -317,7 +318,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
   }
 
   sender(to: object, key: string, options: ActorMessageOptions): object {
-    return createMethodSender(to, key, options, () => this.#current('send'));
+    return this.#effects.sender(to, key, options, () => this.#current('send'));
   }
 
   destroy(): void {

@@ -5,8 +5,10 @@
 import { currentEnv, isThenable } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
-import { encodeState } from './encode-state.ts';
+import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
+import { stateVersionOf, type FieldPath, type StateLayout, type Head } from '../storage/head.ts';
+import { encodeState } from './encode-state.ts';
 import {
   addedFields,
   copyField,
@@ -16,11 +18,8 @@ import {
   isEmpty,
   ownerOf,
   replacedFields,
-  type FieldPath,
 } from './fields.ts';
-import { labelOf } from '../address.ts';
 import type { ClassProfile, InitialState } from './profile.ts';
-import { stateVersionOf, type StateLayout, type Head } from '../storage/head.ts';
 import { hasTime, type Computed } from './repeatable.ts';
 
 export type StoredState = Pick<Head, 'state' | 'layout'>;

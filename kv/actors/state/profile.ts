@@ -1,10 +1,10 @@
 /** An actor's class, and what one thread has learned about it by running it. */
 import { decodeValue } from '../../key.ts';
 import { construct, type Actor, type ActorContext } from '../actor.ts';
-import { actorError } from '../error-messages.ts';
-import type { Fields } from './fields.ts';
 import { labelOf } from '../address.ts';
+import { actorError } from '../error-messages.ts';
 import type { Definition } from '../options.ts';
+import type { Fields } from './fields.ts';
 import { Repeatability } from './repeatable.ts';
 
 /** Activations with the same initial state share this object, so `value` must never reach the application. */

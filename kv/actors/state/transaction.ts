@@ -1,9 +1,9 @@
 /** One run of an actor's method, which is also the async context of the code that the method starts. */
 import { gateInContext, gateOnStack, type OutputGate } from '../../calls/output-gate.ts';
 import type { SortKey } from '../../order.ts';
+import type { PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
-import type { Outgoing } from '../messages/message.ts';
-import type { PathStep } from '../calls/call.ts';
+import type { Outgoing } from '../message.ts';
 import type { ActorTimer } from '../storage/head.ts';
 import type { Snapshot } from './snapshot.ts';
 

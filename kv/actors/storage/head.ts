@@ -1,8 +1,10 @@
 /** The row with an actor's state, timers and recent results, and with what must be known without reading other rows. */
 import { termToText, textToTerm } from '../../../runtime/internal.ts';
 import { field, fieldsIn } from '../../shards/bytes.ts';
-import type { StoredResults } from '../calls/results.ts';
-import type { FieldPath } from '../state/fields.ts';
+import type { StoredResults } from './results.ts';
+
+/** The names that lead to a field through nested plain objects. */
+export type FieldPath = readonly string[];
 
 export interface ActorTimer {
   readonly name: string;

@@ -2,8 +2,8 @@
 import type { Env } from '../../../runtime/index.ts';
 import { sortable } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
-import { ResultLog, SESSION_MS } from '../calls/results.ts';
 import { exists, type ActorTimer, type Head, type Notes, type StateLayout } from './head.ts';
+import { ResultLog, SESSION_MS } from './results.ts';
 import { PARKED, QUEUES, tagOf } from './row-keys.ts';
 import { RowQueue } from './row-queue.ts';
 import type { Counts, ShardRecord } from './shard-record.ts';

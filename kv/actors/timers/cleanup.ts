@@ -1,14 +1,14 @@
 /** Deletes the rows that an actor no longer needs, a page at a time. A cleanup ends early when its shard moves. */
 import { rangeAfter, rangeOfPrefix, type KeyRange } from '../../order.ts';
+import { SORTABLE_BYTES } from '../../shards/bytes.ts';
 import { scanRows, type Row, type RowPage } from '../../shards/pages.ts';
 import { expiryOfKey, rowOfKey } from '../calls/idempotency.ts';
 import { dropEventsBelow, eventIn } from '../events/event-log.ts';
+import { messageIn, type Message } from '../message.ts';
 import type { Receiver } from '../messages/deliverer.ts';
-import { messageIn, type Message } from '../messages/message.ts';
 import { parkedIn } from '../messages/parked.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { eventKey, EVENTS, IDEMPOTENCY_KEYS, storagePrefix } from '../storage/row-keys.ts';
-import { SORTABLE_BYTES } from '../../shards/bytes.ts';
 
 const ROWS_PER_PAGE = 500;
 /** A sweep reads all keys, so there are at most this many sweeps per retention time. */

@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
-import { attemptsAfter, crashOutcome, isCrash } from '../hosting/quarantine.ts';
 import type { Receiver } from '../messages/deliverer.ts';
 import { nextDeployCheckMs, RETRY_MS_MAX } from '../messages/failures.ts';
 import { park } from '../messages/parked.ts';
+import { attemptsAfter, crashOutcome, isCrash } from '../messages/quarantine.ts';
 import { failureCodeOf, failureOf, hasReturned, type Outcome } from '../outcome.ts';
 import type { ActorTimer } from '../storage/head.ts';
 import type { ActorRecord } from '../storage/record.ts';

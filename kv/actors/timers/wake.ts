@@ -1,9 +1,9 @@
 /** Does what is due for an actor in the schedule `timers`, and leaves nothing due that it could have done. */
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
-import { ResultLog } from '../calls/results.ts';
 import type { Receiver } from '../messages/deliverer.ts';
 import type { Storage } from '../rows/storage.ts';
+import { ResultLog } from '../storage/results.ts';
 import { removeDestroyedRows, removeExpired } from './cleanup.ts';
 import { runTimers } from './timers.ts';
 

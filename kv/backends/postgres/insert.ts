@@ -5,7 +5,7 @@ import { FORMAT } from './tables.ts';
 /**
  * See `Backend.insertStatement`. It fails in a database without the namespace. The version is the lowest one, because
  * no batch records it, and a higher one would look like a lost write after a restart (witness.ts). The caller appends
- * a `WHERE` clause (actors/messages/open-transaction.ts).
+ * a `WHERE` clause (actors/transactions/open-transaction.ts).
  */
 export function renderInsert(schema: string, namespace: string): string {
   const name = quoteName(schema);

@@ -2,28 +2,28 @@
 import type { Atom } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/address.ts';
-import { readEvents } from '../../actors/events/events.ts';
-import { messageIn, parcelsIn, type Message } from '../../actors/messages/message.ts';
+import { channelAt } from '../../actors/client/channel.ts';
+import { readEvents } from '../../actors/client/events.ts';
+import { readHead } from '../../actors/client/stored-actors.ts';
+import { contentsEtagOf, etagOf } from '../../actors/hosting/repair.ts';
+import { messageIn, parcelsIn, type Message } from '../../actors/message.ts';
 import { parkedIn } from '../../actors/messages/parked.ts';
 import { whenMigrated } from '../../actors/migration/gate.ts';
-import { channelAt } from '../../actors/routing/channel.ts';
 import { rowsBelow } from '../../actors/rows/storage.ts';
-import { readHead } from '../../actors/state/stored-actors.ts';
 import { exists, stateVersionOf, type ActorTimer, type Head } from '../../actors/storage/head.ts';
-import { contentsEtagOf, etagOf } from '../../actors/storage/repair.ts';
 import { PARKED, QUEUES, storagePrefix, tagOf } from '../../actors/storage/row-keys.ts';
-import { shardOfActor } from '../../coordination/placement/choice.ts';
-import { MAILBOXES, Mailboxes } from '../../shards/mailboxes.ts';
-import { listRows as listFirstRows, scanRows, type RowSource } from '../../shards/pages.ts';
-import { MAPS, ownerOf } from '../../shards/shard-map.ts';
 import { listGroups, rangeOf, selectorOf } from '../../backends/registers.ts';
 import { liveEntries } from '../../coordination/lock-server/client.ts';
 import type { LiveEntry } from '../../coordination/lock-server/messages.ts';
 import { lockKey } from '../../coordination/lock-server/queue.ts';
 import { listLocks } from '../../coordination/locks/query.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { decodeKey, decodeValue } from '../../key.ts';
 import { ALL_KEYS, firstStringOf, rangeAfter, rangeOfPrefix, type SortKey } from '../../order.ts';
+import { MAILBOXES, Mailboxes } from '../../shards/mailboxes.ts';
+import { listRows as listFirstRows, scanRows, type RowSource } from '../../shards/pages.ts';
+import { MAPS, ownerOf } from '../../shards/shard-map.ts';
 
 export interface ActorType {
   readonly type: string;

@@ -4,16 +4,16 @@
  */
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { labelOf, type Address } from '../../actors/address.ts';
-import { REPAIR } from '../../actors/calls/call.ts';
-import { withShards } from '../../actors/hosting/offline.ts';
-import { whenMigrated } from '../../actors/migration/gate.ts';
+import { REPAIR } from '../../actors/call.ts';
+import { channelAt } from '../../actors/client/channel.ts';
+import { readHead } from '../../actors/client/stored-actors.ts';
+import { planRepair, type Repair } from '../../actors/hosting/repair.ts';
 import { Intake } from '../../actors/messages/intake.ts';
-import { channelAt } from '../../actors/routing/channel.ts';
+import { whenMigrated } from '../../actors/migration/gate.ts';
+import { withShards } from '../../actors/recovery/offline.ts';
 import { encodeState } from '../../actors/state/encode-state.ts';
 import { hasFields } from '../../actors/state/fields.ts';
-import { readHead } from '../../actors/state/stored-actors.ts';
 import type { ActorRecord } from '../../actors/storage/record.ts';
-import { planRepair, type Repair } from '../../actors/storage/repair.ts';
 import { bytesOf } from '../../backends/registers.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { registersAt } from '../../coordination/registers.ts';

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { Exit, isDown, tuple, type Self } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../../runtime/internal.ts';
 import { labelOf } from '../../actors/address.ts';
-import type { Repair } from '../../actors/storage/repair.ts';
+import type { Repair } from '../../actors/hosting/repair.ts';
 import { cron } from '../../coordination/cron/cron.ts';
 import { currentHolder, liveEntries } from '../../coordination/lock-server/client.ts';
 import { lockKey } from '../../coordination/lock-server/queue.ts';

@@ -1,11 +1,10 @@
 /** Durable actors for the dashboard, on the queries that the CLI uses too. */
 import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
-import type { Address } from '../../actors/address.ts';
+import { isActorKey, type Address } from '../../actors/address.ts';
+import { channelAt } from '../../actors/client/channel.ts';
+import { headsOf, readHead } from '../../actors/client/stored-actors.ts';
 import { listParked, type ParkedMessage } from '../../actors/messages/parked.ts';
-import { isActorKey } from '../../actors/address.ts';
-import { channelAt } from '../../actors/routing/channel.ts';
 import { EXISTS_BYTES } from '../../actors/storage/head.ts';
-import { headsOf, readHead } from '../../actors/state/stored-actors.ts';
 import { decodeValue } from '../../key.ts';
 import { inspectActor, latestEvents, listRows, locateActors } from '../admin/actors.ts';
 import { toJson } from '../admin/json.ts';

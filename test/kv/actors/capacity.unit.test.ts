@@ -1,7 +1,7 @@
 /** The admission of actors when those in memory are busy and cannot leave. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Capacity, type Resident } from '../../../kv/actors/hosting/capacity.ts';
+import { Capacity, type Resident } from '../../../kv/actors/capacity.ts';
 import type { Env } from '../../../runtime/index.ts';
 
 test('a stall opens the reserve, and what does not fit into it is refused', () => {

@@ -1,7 +1,7 @@
 /** Nothing leaves an actor on the strength of an earlier call that is not durable. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { Actor, actors, kv, withLock, type Actors } from '../../../kv/index.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { Exit, type Pid } from '../../../runtime/index.ts';

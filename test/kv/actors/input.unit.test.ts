@@ -1,7 +1,7 @@
 /** The types of stubs and timers, and the errors for bad input. The compiler checks the `@ts-expect-error` lines. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { Actor, actors, type ActorClass, type Actors, type ActorState, type ActorStub } from '../../../kv/index.ts';
 import { unwrapChecked, encodeValue } from '../../../kv/key.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';

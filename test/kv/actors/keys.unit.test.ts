@@ -1,7 +1,7 @@
 /** `actors.keys`: its order, its pages, its options and what it reads. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { actors, type ActorKeysOptions } from '../../../kv/index.ts';
 import { sleep } from '../coordination/singletons/kit.ts';

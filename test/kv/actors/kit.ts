@@ -1,6 +1,6 @@
 /** Fixtures and helpers for the tests of durable actors. */
 import type { Registers } from '../../../kv/backends/registers.ts';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { SHARDS } from '../../../kv/actors/storage/row-keys.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { scanRows } from '../../../kv/shards/pages.ts';

@@ -1,8 +1,8 @@
 /** The bounds of the stored results of an actor. Whatever they evict, no call runs twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ActorCall } from '../../../kv/actors/calls/call.ts';
-import { ResultLog } from '../../../kv/actors/calls/results.ts';
+import type { ActorCall } from '../../../kv/actors/call.ts';
+import { ResultLog } from '../../../kv/actors/storage/results.ts';
 import { encodeValue } from '../../../kv/key.ts';
 import type { Env } from '../../../runtime/index.ts';
 import { termToText } from '../../../runtime/internal.ts';

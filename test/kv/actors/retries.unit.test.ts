@@ -1,7 +1,7 @@
 /** Calls that the stub sends again after a failure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { shardOfActor } from '../../../kv/coordination/placement/choice.ts';
 import { innerOf } from '../../../runtime/internal.ts';
 import { sleep } from '../coordination/singletons/kit.ts';

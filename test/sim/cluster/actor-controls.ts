@@ -22,7 +22,7 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     'true',
   ]),
   control('takes-from-member', 'a log is taken over only from a host that has left', 'actors/backend', [
-    'hosting/recovery',
+    'recovery/recovery',
     'members.has(holder.host) || (await members.isAlive(holder.host))',
     'holder.host.equals(host.pid) || host.at.env.random() < 0.7',
   ]),
@@ -93,7 +93,7 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     '',
   ]),
   control('outbox-not-recovered', 'a recovery delivers the outbox of the former host', MAIL, [
-    'hosting/recovery',
+    'recovery/recovery',
     'await new Outbox(host.at, owner).recover();',
     '',
   ]),

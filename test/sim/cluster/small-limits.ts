@@ -65,7 +65,7 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
   limit('kv/actors/hosting/placement', 'MOVE_MS', 200),
   limit('kv/actors/hosting/engine', 'AFTER_CRASH_MS', 100),
   limit('kv/actors/timers/cleanup', 'ROWS_PER_PAGE', 5),
-  limit('kv/actors/events/events', 'EVENTS_PER_READ', 4),
+  limit('kv/actors/client/events', 'EVENTS_PER_READ', 4),
   // A run can put unreliable-registers.ts between the registers and their users.
   wrap('kv/node/coordination', 'wrapServerRegisters', 'new PaxosRegisters(at, LOCK_BUCKET)'),
   wrap(

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as KvModule from '../../../kv/index.ts';
-import type * as ChannelModule from '../../../kv/actors/routing/channel.ts';
+import type * as ChannelModule from '../../../kv/actors/client/channel.ts';
 import type * as LocalModule from '../../../kv/bucket/context.ts';
 import type * as ChangeLoopModule from '../../../kv/backends/change-loop.ts';
 import type * as RegistersModule from '../../../kv/backends/registers.ts';
@@ -82,7 +82,7 @@ export interface ModuleReplacement {
 
 const MODULES = [
   'kv/index',
-  'kv/actors/routing/channel',
+  'kv/actors/client/channel',
   'kv/bucket/context',
   'kv/backends/change-loop',
   'kv/backends/registers',

@@ -1,5 +1,5 @@
 /** Hosts bank accounts on every node, moves money among them by messages, and checks the books (test/transfers). */
-import type { SqlQuery } from '../../../kv/actors/messages/open-transaction.ts';
+import type { SqlQuery } from '../../../kv/actors/transactions/open-transaction.ts';
 import type { Actors, Quorate } from '../../../kv/index.ts';
 import type { Incarnation } from '../../../kv/tools/testing/incarnation.ts';
 import { ACCOUNT_TYPE, hostAccounts, type Account } from '../../transfers/account.ts';

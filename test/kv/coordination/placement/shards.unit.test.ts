@@ -1,7 +1,7 @@
 /** Actors are placed by shard, and each shard has one owner among the hosts of its type. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { channelAt } from '../../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../../kv/actors/client/channel.ts';
 import { ACTOR_SHARDS, assignShards, shardOfActor } from '../../../../kv/coordination/placement/choice.ts';
 import { ownerOf } from '../../../../kv/shards/shard-map.ts';
 import { innerOf } from '../../../../runtime/internal.ts';

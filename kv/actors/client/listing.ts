@@ -1,7 +1,7 @@
 /** A result that can be awaited as an array, or iterated with one page in memory. */
-import type { Scheduler } from '../../runtime/internal.ts';
-import { ownPromise } from '../calls/output-gate.ts';
-import { currentScheduler } from '../calls/scheduler.ts';
+import type { Scheduler } from '../../../runtime/internal.ts';
+import { ownPromise } from '../../calls/output-gate.ts';
+import { currentScheduler } from '../../calls/scheduler.ts';
 
 /** Await it for an array of all items, or iterate over it to hold only one page at a time. */
 export interface Listing<T> extends Promise<T[]>, AsyncIterable<T> {}

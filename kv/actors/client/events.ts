@@ -3,16 +3,16 @@ import { abortWith, interruptible, type Scheduler } from '../../../runtime/inter
 import { assertValidOptions, SIGNAL, type OptionRules } from '../../calls/options.ts';
 import { currentScheduler } from '../../calls/scheduler.ts';
 import { onStreamsClosed } from '../../calls/streams.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { retryUntilAvailable } from '../../coordination/retry.ts';
 import { decodeValue } from '../../key.ts';
-import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { listRows } from '../../shards/pages.ts';
 import { assertActorKey, labelOf, type Address } from '../address.ts';
 import { actorError } from '../error-messages.ts';
-import { channelAt } from '../routing/channel.ts';
+import { digestAfter, eventIn, type EventRow } from '../events/event-log.ts';
 import type { Head } from '../storage/head.ts';
 import { eventKey, tagOf } from '../storage/row-keys.ts';
-import { digestAfter, eventIn, type EventRow } from './event-log.ts';
+import { channelAt } from './channel.ts';
 
 /** The options of `Actors.events`. */
 export interface ActorEventsOptions {

@@ -7,18 +7,18 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../../calls/options.ts';
+import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { aborted } from '../../errors.ts';
 import { isWellFormed, rangeAfter, rangeOfPrefix, type KeyRange } from '../../order.ts';
-import { within } from '../../waiting.ts';
-import { listing, type Listing } from '../listing.ts';
-import { OpenedState } from './opened-state.ts';
-import type { ClassProfile } from './profile.ts';
 import type { RowPage } from '../../shards/pages.ts';
+import { within } from '../../waiting.ts';
 import { isActorKey, KEY_LENGTH_MAX, type Address } from '../address.ts';
-import { shardOfActor } from '../../coordination/placement/choice.ts';
-import { channelAt } from '../routing/channel.ts';
+import { OpenedState } from '../state/opened-state.ts';
+import type { ClassProfile } from '../state/profile.ts';
 import { exists, EXISTS_BYTES, existsIn, headIn, type Head } from '../storage/head.ts';
 import { actorOfHead, headKey } from '../storage/row-keys.ts';
+import { channelAt } from './channel.ts';
+import { listing, type Listing } from './listing.ts';
 
 /** The options of `Actors.keys` and `Actors.scan`. */
 export interface ActorKeysOptions {

@@ -1,8 +1,8 @@
 /** Bounds the memory that the actors of all types take on one thread, as shares of its heap. */
-import type { Env, TimerHandle } from '../../../runtime/index.ts';
-import { Fifo, FifoSet, HEAP_BYTES_MAX, type Scheduler } from '../../../runtime/internal.ts';
-import { VALUE_BYTES_MAX } from '../../key.ts';
-import type { ActorRequest } from '../calls/call.ts';
+import type { Env, TimerHandle } from '../../runtime/index.ts';
+import { Fifo, FifoSet, HEAP_BYTES_MAX, type Scheduler } from '../../runtime/internal.ts';
+import { VALUE_BYTES_MAX } from '../key.ts';
+import type { ActorRequest } from './call.ts';
 
 /** Estimates of the heap that a call and an active actor take without their data. */
 const CALL_BYTES = 1536;

@@ -8,18 +8,17 @@ import { assertArgument } from '../../coordination/error-messages.ts';
 import { isServiceExpected, noServiceError } from '../../coordination/lock-server/client.ts';
 import { encodeValue, unwrapChecked } from '../../key.ts';
 import type { ActorMessageOptions } from '../actor.ts';
-import { channelAt } from '../routing/channel.ts';
-import type { Message, Outgoing } from './message.ts';
+import { labelOf, assertActorKey } from '../address.ts';
 import { actorError } from '../error-messages.ts';
 import { assertItemSize } from '../item-size.ts';
-import type { Sender } from './sender.ts';
-import { labelOf } from '../address.ts';
+import type { Message, Outgoing } from '../message.ts';
+import type { Sender } from '../messages/sender.ts';
 import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions, type Definition } from '../options.ts';
-import { assertActorKey } from '../address.ts';
-import { inserter } from './sql-transaction.ts';
-import { createStub } from '../stub.ts';
-import { traceRequest } from '../tracing.ts';
 import { transactionInContext, transactionOnStack, type Transaction } from '../state/transaction.ts';
+import { traceRequest } from '../tracing.ts';
+import { inserter } from '../transactions/sql-transaction.ts';
+import { channelAt } from './channel.ts';
+import { createStub } from './stub.ts';
 
 /** The actors of one type. */
 export interface Receivers {

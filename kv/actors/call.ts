@@ -1,7 +1,7 @@
 /** A call, as it passes between its caller and the host of the actor. */
-import { toSentError, type SentError } from '../../coordination/lock-server/messages.ts';
-import type { StoreError } from '../../errors.ts';
-import type { Outcome } from '../outcome.ts';
+import { toSentError, type SentError } from '../coordination/lock-server/messages.ts';
+import type { StoreError } from '../errors.ts';
+import type { Outcome } from './outcome.ts';
 
 /** What the application asks of an actor. */
 export interface ActorRequest {
@@ -74,8 +74,11 @@ export const REPAIR = '<repair>';
 export const PID = '<pid>';
 /** Returns the state. */
 export const OPEN = '<open>';
-/** Looks for a cycle of calls (cycles.ts). It is never queued. */
+/** Looks for a cycle of calls (calls/cycles.ts). It is never queued. */
 export const PROBE = '<probe>';
+
+/** No caller waits longer, so the results of calls can be forgotten and a method that takes longer is stuck. */
+export const CALL_MS_MAX = 300_000;
 
 export const RETRY: ActorAnswer = { kind: 'retry', mayHaveRun: false };
 

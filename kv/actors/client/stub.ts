@@ -1,8 +1,8 @@
 /** The object that `get` and `send` return. It has a function for each method of the actor's class. */
-import { actorError } from './error-messages.ts';
-import { labelOf } from './address.ts';
-import type { Definition } from './options.ts';
-import { ClassProfile } from './state/profile.ts';
+import { labelOf } from '../address.ts';
+import { actorError } from '../error-messages.ts';
+import type { Definition } from '../options.ts';
+import { ClassProfile } from '../state/profile.ts';
 
 const KEY = Symbol('key');
 const prototypes: WeakMap<Definition, object> = new WeakMap();

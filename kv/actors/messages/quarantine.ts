@@ -70,7 +70,9 @@ export function crashOutcome({ starts = 0 }: Startable): Outcome | null {
   return starts < WEIGHTS.length ? null : failed(actorError('actor_crashed', 'unknown', {}));
 }
 
-/** What work records after a failure. Work that has crashed is charged for the crashes so far, and keeps running alone. */
+/**
+ * What work records after a failure. Work that has crashed is charged for the crashes so far, and keeps running alone.
+ */
 export function attemptsAfter(attempts: number, outcome: Outcome): { attempts: number; starts: number | undefined } {
   if (!isCrash(outcome)) return { attempts: attempts + 1, starts: undefined };
   return { attempts: Math.max(attempts + 1, CRASHES_UNTIL_PROVEN), starts: WEIGHTS.length - 1 };

@@ -5,8 +5,8 @@ import { CommittedRows, type AskHost } from '../../shards/committed-rows.ts';
 import { Caller } from '../calls/caller.ts';
 import { Sender } from '../messages/sender.ts';
 import { whenMigrated } from '../migration/gate.ts';
-import { Feeds } from '../state/watch.ts';
-import { routerAt, type Router } from './router.ts';
+import { routerAt, type Router } from '../routing/router.ts';
+import { Feeds } from './watch.ts';
 
 export interface Channel {
   readonly router: Router;

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { decodeValue } from '../../key.ts';
 import { findMessage } from '../messages/decisions.ts';
 import { deletedFields } from '../state/fields.ts';
-import { exists, type Head } from './head.ts';
-import type { ActorRecord } from './record.ts';
+import { exists, type Head } from '../storage/head.ts';
+import type { ActorRecord } from '../storage/record.ts';
 
 export type Repair = (
   | { readonly kind: 'replace'; readonly state: string; readonly etag: string }

@@ -1,7 +1,7 @@
 /** A durable message, as it travels and as it waits in a row. */
-import { termToText, textToTerm } from '../../../runtime/internal.ts';
-import { bytesOfText, field, fieldsIn, numberAt, sortable, SORTABLE_BYTES, textOfBytes } from '../../shards/bytes.ts';
-import type { Address } from '../address.ts';
+import { termToText, textToTerm } from '../../runtime/internal.ts';
+import { bytesOfText, field, fieldsIn, numberAt, sortable, SORTABLE_BYTES, textOfBytes } from '../shards/bytes.ts';
+import type { Address } from './address.ts';
 
 export interface Message {
   /** It is unique, and in lower case. */
@@ -18,7 +18,7 @@ export interface Message {
   readonly attempts?: number | undefined;
   /** After a failure, the system time of the next run. */
   readonly retryMs?: number | undefined;
-  /** The runs in a row that were recorded before they began, and have not ended (hosting/quarantine.ts). */
+  /** The runs in a row that were recorded before they began, and have not ended (messages/quarantine.ts). */
   readonly starts?: number | undefined;
   /** Its method or the actor's state version has been unknown to the host since this system time. */
   readonly awaitsDeployMs?: number | undefined;

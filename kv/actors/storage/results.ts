@@ -4,9 +4,8 @@
  * for a new one. Sessions follow Ongaro, "Consensus: Bridging Theory and Practice", section 6.3.
  */
 import type { Env } from '../../../runtime/index.ts';
-import { CALL_MS_MAX } from '../options.ts';
+import { CALL_MS_MAX, type ActorCall } from '../call.ts';
 import type { Outcome } from '../outcome.ts';
-import type { ActorCall } from './call.ts';
 
 /** `sentAtMs` is the latest of its calls. Calls below `doneBelow` must not run, and have no stored outcome. */
 type Session = [id: string, doneBelow: number, sentAtMs: number, outcomes: [number: number, outcome: Outcome][]];

@@ -1,10 +1,10 @@
 /** Turns the stored states of an actor into the states that its methods would see. */
 import { abortWith, interruptible, type Scheduler } from '../../../runtime/internal.ts';
 import { onStreamsClosed } from '../../calls/streams.ts';
-import { OpenedState, type StoredState } from './opened-state.ts';
 import type { Definition } from '../options.ts';
-import { ClassProfile } from './profile.ts';
-import { channelAt } from '../routing/channel.ts';
+import { OpenedState, type StoredState } from '../state/opened-state.ts';
+import { ClassProfile } from '../state/profile.ts';
+import { channelAt } from './channel.ts';
 
 export interface WatchedActor {
   readonly at: Scheduler;

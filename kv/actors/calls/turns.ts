@@ -1,6 +1,6 @@
 /** Gives out the turns of one actor. Calls and stored work alternate, so that neither starves the other. */
 import { Fifo, FifoSet } from '../../../runtime/internal.ts';
-import type { ActorCall } from '../calls/call.ts';
+import type { ActorCall } from '../call.ts';
 
 export interface TurnTaker {
   /** Whether a queued call may start. Stored work decides that for itself. */
