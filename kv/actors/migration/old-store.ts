@@ -96,7 +96,8 @@ export class OldStore {
   }
 
   /** Yields the rows of a tree whose keys are at least `from`, in order and in parts that are not empty. */
-  async *rows(actor: Address, [root, all]: OldTree = [null, []], from: string): AsyncGenerator<readonly Row[], void> {
+  async *rows(actor: Address, tree: OldTree | undefined, from: string): AsyncGenerator<readonly Row[], void> {
+    const [root, all] = tree ?? [null, []];
     const changes = all.toSorted(byKey);
     const merge = (leaf: readonly Row[], count: number): Row[] =>
       [...new Map([...leaf, ...changes.splice(0, count)])]
