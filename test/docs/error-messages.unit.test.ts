@@ -5,11 +5,12 @@ import { POSTGRES_ERRORS } from '../../kv/backends/postgres/error-messages.ts';
 import { REDIS_ERRORS } from '../../kv/backends/redis/error-messages.ts';
 import { EXTERNAL_ERRORS } from '../../kv/backends/buckets/error-messages.ts';
 import { ACTOR_ERRORS } from '../../kv/actors/error-messages.ts';
-import { TRANSACTION_ERRORS } from '../../kv/actors/messages/open-transaction.ts';
+import { TRANSACTION_ERRORS } from '../../kv/actors/transactions/open-transaction.ts';
 import { CRON_ERRORS } from '../../kv/coordination/cron/error-messages.ts';
 import { COORDINATION_ERRORS } from '../../kv/coordination/error-messages.ts';
 import { MEMBERSHIP_ERRORS } from '../../kv/membership/error-messages.ts';
 import { NODE_ERRORS } from '../../kv/node/error-messages.ts';
+import { SHARD_ERRORS } from '../../kv/shards/error-messages.ts';
 import { STORAGE_ERRORS } from '../../kv/storage/error-messages.ts';
 import { ADMIN_ERRORS } from '../../kv/tools/admin/error-messages.ts';
 import { RUNTIME_ERRORS } from '../../runtime/error-messages.ts';
@@ -89,6 +90,7 @@ const SAMPLES: ErrorDetails = {
   target: '#Pid<1.9.0>',
   thread: 2,
   timeoutMs: 5000,
+  type: 'cart',
   variable: 'QUORATE_COOKIE',
   version: 2,
   waitingFor: 'the data directory',
@@ -116,6 +118,7 @@ test('the messages of all errors match the snapshot', () => {
       MEMBERSHIP_ERRORS,
       COORDINATION_ERRORS,
       ACTOR_ERRORS,
+      SHARD_ERRORS,
       CRON_ERRORS,
       NODE_ERRORS,
       EXTERNAL_ERRORS,

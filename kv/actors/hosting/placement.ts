@@ -9,12 +9,13 @@ import { isTransient } from '../../coordination/retry.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { ALL_SHARDS, FREE } from '../../shards/shard-map.ts';
 import { ShardOwner, type ShardHost } from '../../shards/shard-owner.ts';
-import { pause } from '../../waiting.ts';
+import { pause, within } from '../../waiting.ts';
+import { whenMigrated } from '../migration/gate.ts';
+import { recoverLogs } from '../recovery/recovery.ts';
+import { isRestoring } from '../recovery/restoring.ts';
 import type { Router } from '../routing/router.ts';
 import { Engine, type EngineHost } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
-import { recoverLogs } from './recovery.ts';
-import { isRestoring } from './restoring.ts';
 
 export interface PlacedHost extends EngineHost, ShardHost {
   readonly router: Router;
@@ -82,6 +83,8 @@ export class Placement {
     const wanted = this.#wanted;
     this.#wanted = new Map();
     try {
+      const migrated = whenMigrated(host.at)?.catch(() => null);
+      if (migrated !== undefined && (await within(migrated, host.at.env, MOVE_MS)) === null) return false;
       if (this.engine === null && !(await this.#isInUse(wanted.size > 0, isPoll))) return true;
       if (this.engine === null && (await isRestoring(host.at))) return false;
       if ([...wanted.keys()].some((shard) => host.map.current.owners[shard] !== FREE)) host.router.members.refresh();

@@ -8,8 +8,8 @@ import { registersAt } from '../../coordination/registers.ts';
 import { field } from '../../shards/bytes.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { ALL_SHARDS } from '../../shards/shard-map.ts';
+import { encodeParcel, type Parcel } from '../message.ts';
 import type { Router } from '../routing/router.ts';
-import { encodeParcel, type Parcel } from './message.ts';
 
 export interface Posted {
   readonly parcel: Parcel;

@@ -11,6 +11,15 @@ import { Link, type Answer } from './link.ts';
 const isAnyDown = isDown();
 const nameOf = ({ pid }: Member): string => pid.key;
 
+const routersAt: WeakMap<Scheduler, Map<string, Router>> = new WeakMap();
+
+export function routerAt(at: Scheduler, type: string): Router {
+  const routers = routersAt.get(at) ?? new Map<string, Router>();
+  const router = routers.get(type) ?? new Router(at, type);
+  routersAt.set(at, routers.set(type, router));
+  return router;
+}
+
 export class Router {
   readonly type: string;
   readonly members: Members;
@@ -77,7 +86,7 @@ export class Router {
   place(shard: number, version: number): Member | undefined {
     if (this.#shares === null) {
       const leaving = this.map.current.logs.flatMap((holder) => (holder?.isLeaving === true ? holder.host.key : []));
-      // A host that has exited may be listed until the next poll, and the stored work of its shards would wait for that.
+      // A host that has exited may be listed until the next poll. The stored work of its shards must not wait.
       const wanting = this.members.all.filter(
         ({ pid, version: known, status }) => known > 0 && status !== 'exited' && !leaving.includes(pid.key),
       );

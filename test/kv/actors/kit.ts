@@ -1,6 +1,6 @@
 /** Fixtures and helpers for the tests of durable actors. */
 import type { Registers } from '../../../kv/backends/registers.ts';
-import { channelAt } from '../../../kv/actors/routing/channel.ts';
+import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { SHARDS } from '../../../kv/actors/storage/row-keys.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { scanRows } from '../../../kv/shards/pages.ts';
@@ -121,7 +121,7 @@ export function simulateActors<A extends Actor>(
     };
     runs.length = 0;
     // No actor moves once all hosts know each other.
-    await cluster.advance(2000);
+    await cluster.advance(cluster.nodes.length === 1 ? 100 : 500);
     await body({ cluster, subjects, on, byRole });
   });
 }
