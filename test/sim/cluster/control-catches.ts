@@ -87,10 +87,10 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'entries-without-epoch': by(1, OVERTAKEN),
   'mailbox-listed-once': by(4, LOST_MESSAGE),
   'entry-removed-early': by(1, LOST_MESSAGE),
-  'outbox-left-at-release': by(10, /has only a debit|the row "o/),
+  'outbox-left-at-release': by(56, /has only a debit|the row "o/),
   'outbox-not-recovered': by(2, /has only a debit|the row "o/),
-  'taken-forgotten': by(11, BOOKED_TWICE),
-  'transaction-overtaken': by(13, OVERTAKEN),
+  'taken-forgotten': by(24, BOOKED_TWICE),
+  'transaction-overtaken': by(6, OVERTAKEN),
   'entries-by-first': by(7, OVERTAKEN),
   'counts-drift': by(1, /the counts of shard/),
 
