@@ -129,7 +129,11 @@ const RULES: readonly Rule[] = [
     'list the exported names explicitly',
   ),
   { name: 'import-order', applies: (path) => directoryOf(path) in MAY_IMPORT, check: checkImport },
-  { name: 'backend', applies: (path) => /^kv\/(?:coordination|shards|actors)\//.test(path), check: checkCoordinationImport },
+  {
+    name: 'backend',
+    applies: (path) => /^kv\/(?:coordination|shards|actors)\//.test(path),
+    check: checkCoordinationImport,
+  },
   { name: 'runtime-import', applies: (path) => /^(?:supervisors|kv)\/.*\.tsx?$/.test(path), check: checkRuntimeImport },
   {
     name: 'line-length',
