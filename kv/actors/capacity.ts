@@ -6,7 +6,7 @@ import type { ActorRequest } from './call.ts';
 
 /** Estimates of the heap that a call and an active actor take without their data. */
 const CALL_BYTES = 1536;
-const ACTOR_BYTES = 6144;
+const ACTOR_BYTES = 8192;
 /** Decoded objects take several times as much as their encoding, which an actor also keeps. */
 const DECODED_TIMES = 12;
 const LOADS_MAX = 512;

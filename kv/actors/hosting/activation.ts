@@ -42,6 +42,8 @@ export interface ActivationHost {
   onEnded(activation: Activation): void;
 }
 
+const SMALL_ANSWER_BYTES = 1024;
+
 export class Activation implements Resident, TurnTaker, ProbedActor {
   readonly at: Scheduler;
   readonly record: ActorRecord;
@@ -200,7 +202,8 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
   /** No reply reveals a change that is not durable. */
   #reply(call: ActorCall, answer: ActorAnswer): void {
     const { record } = this;
-    if (typeof answer === 'string' && record.group === record.rows.group) record.rows.reserve(answer.length);
+    // Large answers fill a group like rows do, so that turns pause until the answers have been sent.
+    if (typeof answer === 'string' && answer.length > SMALL_ANSWER_BYTES) record.rows.reserve(answer.length);
     record.rows.after(record.group, () => call.reply(answer));
   }
 

@@ -1,7 +1,7 @@
 /**
  * Runs the actors of the shards that one host has acquired through its log: their calls, messages, tasks and timers.
  */
-import { sleep, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
+import { FifoSet, sleep, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import type { Row } from '../../shards/pages.ts';
@@ -31,6 +31,7 @@ export interface EngineHost extends ShardSite {
 const AFTER_CRASH_MS = 1000;
 /** How long stored work waits when there is no room for its actor. */
 const NO_ROOM_MS = 1000;
+const RESUMED_AT_ONCE = 16;
 
 export class Engine implements ActivationHost {
   readonly at: Scheduler;
@@ -47,7 +48,7 @@ export class Engine implements ActivationHost {
   /** By the number of the schedule. */
   readonly #dispatchers = new Map<number, Dispatcher>();
   readonly #resuming: Turns[] = [];
-  readonly #heldBack = new Set<Turns>();
+  readonly #heldBack = new FifoSet<Turns>();
 
   constructor(host: EngineHost, owner: ShardOwner) {
     const at = (this.at = host.at);
@@ -155,7 +156,7 @@ export class Engine implements ActivationHost {
   }
 
   holdsBack(turns: Turns): boolean {
-    const isFull = this.owner.rows.isBacklogged || this.#outbox.isFull;
+    const isFull = this.#isFull;
     if (isFull) this.#heldBack.add(turns);
     return isFull;
   }
@@ -177,11 +178,23 @@ export class Engine implements ActivationHost {
   }
 
   #afterCommit(changes: readonly Row<string | null>[]): void {
-    const heldBack = [...this.#heldBack];
-    this.#heldBack.clear();
-    for (const turns of heldBack) turns.resume();
+    this.#resumeHeldBack();
     for (const dispatcher of this.#dispatchers.values()) dispatcher.dispatch();
     this.#host.onCommit(changes);
+  }
+
+  /** A turn may write only after a wait. If all actors resumed at once, none would notice the writes of the others. */
+  #resumeHeldBack(): void {
+    if (this.#isFull || this.#heldBack.size === 0) return;
+    for (let i = 0, turns; i < RESUMED_AT_ONCE && (turns = this.#heldBack.first) !== undefined; i++) {
+      this.#heldBack.delete(turns);
+      turns.resume();
+    }
+    this.at.env.yieldTurn(() => this.#resumeHeldBack());
+  }
+
+  get #isFull(): boolean {
+    return this.owner.rows.isBacklogged || this.#outbox.isFull;
   }
 
   #onReady(shard: HostedShard): void {
