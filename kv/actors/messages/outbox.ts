@@ -47,7 +47,7 @@ export class Outbox implements Stream<Posted> {
     return this.#bytes > BYTES_MAX;
   }
 
-  /** Must be called in the same step as the other changes of the call. */
+  /** Adds a message to the open commit. No `await` may separate this from the other changes of the sending call. */
   add({ to, message, isDelayed }: Outgoing): void {
     const { rows } = this.#owner;
     const parcel: Parcel = [this.#epoch + sortable(++this.#sent), to.key, isDelayed, encodeMessage(message)];

@@ -75,7 +75,7 @@ export class Tasks {
     this.#timer?.cancel();
   }
 
-  /** Must be called in the same step as the removal of a task's row by an operator. */
+  /** Aborts a task whose row an operator has just removed, so that its end does not remove the row again. */
   onDiscarded(id: string): void {
     for (const running of this.#running.values()) if (running.id === id) running.discarded.abort();
   }

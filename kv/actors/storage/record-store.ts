@@ -47,7 +47,7 @@ export class RecordStore implements RecordKeeper {
     this.rows.reserve((record.state?.length ?? 0) + record.results.bytes);
   }
 
-  /** Must be called in the same step as any change of a shard's record. */
+  /** Marks a shard's record for the next commit. No `await` may come between a change of the record and this call. */
   touchShard(shard: ShardRecord): void {
     if (shard.group === this.rows.group) return;
     shard.group = this.rows.group;

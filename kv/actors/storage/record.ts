@@ -134,7 +134,10 @@ export class ActorRecord {
     return [isHeld ? null : inboxMs, isHeld ? inboxMs : null, orNull(timerMs), orNull(mail?.tasks.dueMs ?? Infinity)];
   }
 
-  /** Must be called in the same step as any change. A destroyed actor keeps its results until no retry can arrive. */
+  /**
+   * Marks the record for the next commit. No `await` may come between a change and this call, or a commit could have
+   * the actor's rows without its head. A destroyed actor keeps its results until no retry can arrive.
+   */
   touch(): void {
     const keeper = this.#keeper;
     this.changes += 1;
