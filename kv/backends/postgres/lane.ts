@@ -150,14 +150,14 @@ export class Lane {
 
   #hasWork(): boolean {
     const { reads, pages } = this.requests;
-    if (reads.size + pages.size > 0 || this.#unresolved !== null || this.#session.witness.reset !== null) return true;
+    if (reads.size + pages.size > 0 || this.#session.witness.reset !== null) return true;
     return this.#isBatchDue() || this.#duty.hasWork(this.refusals.background.waitMs === 0);
   }
 
   #isBatchDue(): boolean {
     const { refusals } = this;
     if (refusals.isAnyDue(this.requests.writes) || refusals.isProbeDue) return true;
-    return this.#duty.needsBatch && refusals.batches.waitMs === 0;
+    return (this.#unresolved !== null || this.#duty.needsBatch) && refusals.batches.waitMs === 0;
   }
 
   async #idle(): Promise<void> {
@@ -217,8 +217,8 @@ export class Lane {
     const { witness } = this.#session;
     const { id, batch } = this.writer;
     const isResolution = this.#unresolved !== null;
-    const isNeeded = this.#failures === 0 && this.#isBatchDue();
-    if (!isResolution && !isNeeded && witness.reset === null) return null;
+    const isNeeded = (isResolution || this.#failures === 0) && this.#isBatchDue();
+    if (!isNeeded && witness.reset === null) return null;
     if (!isResolution) this.#sentClock = witness.clock;
     this.#unresolved ??=
       batch === 0 || witness.reset !== null ? [] : this.requests.nextWrites(this.refusals.values.waitMs === 0);
@@ -270,14 +270,13 @@ export class Lane {
     if (isReadOnly(refused.reason)) this.#disconnect();
     this.refusals.onRefused(refused, batch);
     this.outage = null;
-    // The next exchange cannot do without its reads, a reset or a resolution, so the whole lane pauses.
-    const isRepeated = refused.part === 'other' || reset !== null || batch?.isResolution === true;
+    // The next exchange cannot do without its reads or a reset, so the whole lane pauses.
+    const isRepeated = refused.part === 'other' || reset !== null;
     this.#failures = isRepeated ? this.#failures + 1 : 0;
     if (refused.part !== 'batch' || batch === null) return;
     this.skipped += batch.skipped;
-    // Resolving a batch is a write too, and repeating it would block all reads.
-    if (batch.isResolution) this.writer = this.#newWriter();
-    this.#unresolved = null;
+    // The original of a refused resolution may still commit.
+    if (!batch.isResolution) this.#unresolved = null;
   }
 
   #resolveBatch({ writer }: Batch, { outcome }: Reply): void {

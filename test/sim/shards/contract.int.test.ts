@@ -1,7 +1,7 @@
 /** Runs kv/shards on faulty registers against a plain map. For more seeds, use `npm run sim -- shards`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SHARD_SCENARIOS } from '../../sim/shards/scenarios.ts';
+import { SHARD_SCENARIOS } from './scenarios.ts';
 import { isSoak } from '../../kit/soak.ts';
 
 const SEEDS = isSoak ? 100 : 4;

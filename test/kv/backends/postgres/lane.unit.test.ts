@@ -15,7 +15,7 @@ import { OwnLease } from '../../../../kv/coordination/leases/own-lease.ts';
 import { Incarnation } from '../../../../kv/tools/testing/incarnation.ts';
 import { Journal } from '../../../../kv/tools/testing/journal.ts';
 import { VirtualClock } from '../../../../kv/tools/testing/virtual-clock.ts';
-import { Tables } from '../../../sim/postgres/tables.ts';
+import { RolledBack, Tables } from '../../../sim/postgres/tables.ts';
 import { Transaction } from '../../../sim/postgres/transaction.ts';
 
 const ignore = (): void => undefined;
@@ -26,6 +26,13 @@ function openBackend(clockwork: VirtualClock, connect: Connect, onDataLost = ign
   const { env } = new Incarnation({ machine, clockwork, journal: new Journal(null), seed: 1, saveMs: () => 0 });
   const renewals = { range: rangeOf(selectorOf('leases')), everyMs: 1000 };
   return new PostgresBackend(connect, { env, renewals, onDataLost, onOutageChange: ignore, onServerChange: ignore });
+}
+
+function runOn(tables: Tables, sent: Exchange): Reply {
+  const steps = tables.exchange(new Transaction(), sent);
+  let step = steps.next();
+  while (step.done !== true) step = steps.next();
+  return step.value;
 }
 
 /** How long the reading lane waits for each silent connection, after `refusals` connections were refused. */
@@ -58,10 +65,8 @@ test('a writer whose batch was resolved late may be purged without a report of l
   let clock = WRITER_RETENTION;
   const tables = new Tables({ clock: () => clock, onWritten: () => (counts.writes += 1), onHinted: ignore }, clock);
   const exchange = async (sent: Exchange): Promise<Reply> => {
-    const steps = tables.exchange(new Transaction(), sent);
-    let step = steps.next();
-    while (step.done !== true) step = steps.next();
-    if (sent.batch === null || sent.batch.isResolution || sent.batch.writes.length === 0) return step.value;
+    const reply = runOn(tables, sent);
+    if (sent.batch === null || sent.batch.isResolution || sent.batch.writes.length === 0) return reply;
     clock += 0.9 * WRITER_RETENTION;
     throw new Error('the reply is lost');
   };
@@ -80,16 +85,18 @@ test('a writer whose batch was resolved late may be purged without a report of l
   assert.deepEqual(counts, { losses: 0, writes: 1 });
 });
 
+const newTables = (): Tables =>
+  new Tables({ clock: () => WRITER_RETENTION, onWritten: ignore, onHinted: ignore }, WRITER_RETENTION);
+
 /** Opens a backend on the simulated tables. An exchange fails with the error that `failureOf` returns. */
-function openOnTables(clockwork: VirtualClock, failureOf: (sent: Exchange) => Error | null): PostgresBackend {
-  const tables = new Tables({ clock: () => WRITER_RETENTION, onWritten: ignore, onHinted: ignore }, WRITER_RETENTION);
+function openOnTables(
+  clockwork: VirtualClock,
+  failureOf: (sent: Exchange) => Error | null,
+  tables = newTables(),
+): PostgresBackend {
   const exchange = (sent: Exchange): Promise<Reply> => {
     const failure = failureOf(sent);
-    if (failure !== null) return Promise.reject(failure);
-    const steps = tables.exchange(new Transaction(), sent);
-    let step = steps.next();
-    while (step.done !== true) step = steps.next();
-    return Promise.resolve(step.value);
+    return failure === null ? Promise.resolve(runOn(tables, sent)) : Promise.reject(failure);
   };
   return openBackend(clockwork, () => ({ exchange, close: ignore }));
 }
@@ -108,6 +115,31 @@ test('a refused write is retried with backoff, and the refusal is reported witho
   assert.ok(clockwork.nowMs > 20_000 && backend.outage === null);
   assert.ok(attempts >= 20 && attempts <= 45, `${attempts} attempts`);
   assert.equal((await swapped).isWritten, true);
+  backend.close();
+});
+
+test('a batch whose resolution was refused cannot commit after later writes, and reads continue meanwhile', async () => {
+  const [clockwork, tables] = [new VirtualClock(), newTables()];
+  const key = registerKey('test', 'test', 'key', 1);
+  const delayed: Exchange[] = [];
+  const failureOf = (sent: Exchange): Error | null => {
+    if (delayed.length > 0)
+      return sent.batch !== null && clockwork.nowMs < 5000 ? new Refused('batch', new Error('read-only')) : null;
+    if ((sent.batch?.writes.length ?? 0) === 0) return null;
+    delayed.push(sent);
+    return new Error('the connection is reset');
+  };
+  const backend = openOnTables(clockwork, failureOf, tables);
+  const rejected = assert.rejects(backend.swap(key, 0, 'late', { timeoutMs: 1000 }), { outcome: 'unknown' });
+  await clockwork.run(2000);
+  await rejected;
+  const read = backend.read(key, { timeoutMs: 2000 });
+  await clockwork.run(4000);
+  assert.equal((await read).bytes, null);
+  const deleted = backend.swap(key, 0, null, { timeoutMs: 10_000 });
+  await clockwork.run(10_000);
+  assert.equal((await deleted).isWritten, true);
+  assert.throws(() => runOn(tables, delayed[0] as Exchange), RolledBack);
   backend.close();
 });
 
