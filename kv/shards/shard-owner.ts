@@ -6,8 +6,10 @@ import { registersAt } from '../coordination/registers.ts';
 import { retryUntilAvailable } from '../coordination/retry.ts';
 import { aborted } from '../errors.ts';
 import { randomId } from '../random-id.ts';
+import type { ChangesRequest } from './committed-rows.ts';
 import { shardError } from './error-messages.ts';
 import { OwnedRows, type RowStore } from './owned-rows.ts';
+import type { Changes } from './pages.ts';
 import { RedoLog } from './redo-log.ts';
 import { FREE, shardsOf, type FollowedMap, type LogHolder, type ShardMap } from './shard-map.ts';
 
@@ -33,6 +35,8 @@ export class ShardOwner implements RowStore {
   map!: ShardMap;
   readonly #host: ShardHost;
   readonly #claim: string;
+  /** By shard, an epoch since which this owner has had it. A shard is removed before it is freed. */
+  readonly #since = new Map<number, number>();
 
   private constructor(host: ShardHost) {
     this.#host = host;
@@ -74,10 +78,27 @@ export class ShardOwner implements RowStore {
       const free = new Set(shards.filter((shard) => owners[shard] === FREE));
       return free.size === 0 ? null : { owners: owners.map((log, shard) => (free.has(shard) ? this.log : log)) };
     });
+    const { owners, epoch } = this.map;
+    for (const shard of shards)
+      if (owners[shard] === this.log && !this.#since.has(shard)) this.#since.set(shard, epoch);
+  }
+
+  /**
+   * Gives a reader the unapplied rows (11.7). It gets null if a shard has had another owner since the reader's map,
+   * which may then lack a voided stamp. The result counts only if the host's lease is still valid.
+   */
+  serveChanges(request: ChangesRequest, serve: (changes: Changes | null) => void): void {
+    const { rows } = this;
+    const isOwned = (shard: number): boolean => (this.#since.get(shard) ?? Infinity) <= request.epoch;
+    // A reader of the log may already have seen the commit that is in flight.
+    rows.after(Math.min(rows.group - 1, rows.durable + 1), () =>
+      serve(request.shards.every(isOwned) ? rows.committedChanges(request) : null),
+    );
   }
 
   /** Frees shards, which are given with the versions of their data. Their rows must no longer be changed. */
   async release(shards: ReadonlyMap<number, number>): Promise<void> {
+    for (const shard of shards.keys()) this.#since.delete(shard);
     await this.rows.whenApplied();
     await this.#change((map) => this.#without(map, shards, false));
   }
@@ -89,6 +110,7 @@ export class ShardOwner implements RowStore {
 
   /** Frees the log and its remaining shards, which must all be given. */
   async leave(shards: ReadonlyMap<number, number>, isRecovery: boolean): Promise<void> {
+    this.#since.clear();
     await this.rows.clear();
     const free = (map: ShardMap): Partial<ShardMap> | null =>
       this.#logIn(map) === FREE ? null : { ...this.#without(map, shards, isRecovery), ...this.#withHolder(map, null) };

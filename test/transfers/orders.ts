@@ -17,8 +17,10 @@ const ACTIONS = {
   statement: 5,
 } as const;
 
+export type Action = keyof typeof ACTIONS;
+
 export interface Order {
-  readonly action: keyof typeof ACTIONS;
+  readonly action: Action;
   /** A statement is about the account `to`. */
   readonly payment: Payment;
 }
@@ -40,8 +42,8 @@ export function accountKeys(count: number): string[] {
   return keys;
 }
 
-export function drawOrder(random: Random, id: string, keys: readonly string[]): Order {
-  const action = pickByWeight(random, ACTIONS);
+export function drawOrder(random: Random, id: string, keys: readonly string[], actions?: readonly Action[]): Order {
+  const action = actions === undefined ? pickByWeight(random, ACTIONS) : random.pick(actions);
   const isOutside = action.startsWith('send') || action === 'statement';
   const route: Route = isOutside
     ? pickByWeight(random, { ...ROUTES, poisoned: 1 })

@@ -76,7 +76,7 @@ export class Engine implements ActivationHost {
     await owner.acquire(numbers);
     const acquired = owner.shards.filter((number) => !this.shards.has(number));
     if (acquired.length === 0) return;
-    const { epoch, crashed } = owner.map;
+    const { crashed } = owner.map;
     const records = await this.#store.loadShards(acquired);
     const withEntries = new Set(await owner.persist(() => this.#mailboxes.shardsWithEntries()));
     const headStart = crashed.some((number) => acquired.includes(number))
@@ -89,7 +89,6 @@ export class Engine implements ActivationHost {
         this.#host,
         this.#intakeOf(() => shard),
         record,
-        epoch,
         hasCrashed,
       );
       this.shards.set(record.number, shard);

@@ -16,8 +16,6 @@ export class HostedShard implements WorkingShard {
   readonly record: ShardRecord;
   readonly intake: Intake;
   readonly quarantine: Quarantine;
-  /** The epoch of the map in which it was acquired. */
-  readonly epoch: number;
   /** A paused shard starts only the calls that running methods make. A closed one is being released. */
   status: 'serving' | 'paused' | 'closed' = 'serving';
   /** False until its mailbox has been drained, and for a moment after a crash. */
@@ -28,10 +26,9 @@ export class HostedShard implements WorkingShard {
   readonly running: Set<{ readonly sinceMs: number }> = new Set();
   readonly #site: ShardSite;
 
-  constructor(site: ShardSite, intake: IntakeHost, record: ShardRecord, epoch: number, hasCrashed: boolean) {
+  constructor(site: ShardSite, intake: IntakeHost, record: ShardRecord, hasCrashed: boolean) {
     this.#site = site;
     this.record = record;
-    this.epoch = epoch;
     this.intake = new Intake(intake, record, () => this.status === 'serving');
     this.quarantine = new Quarantine(site.at, hasCrashed ? site.at.env.systemTime() : -1, this);
   }

@@ -159,17 +159,10 @@ export class RequestServer {
     answer: (changes: Exchanges['changes'][1], bytes?: number) => void,
   ): void {
     const { engine } = this.#host.placement;
-    const isOwned = (number: number): boolean => {
-      const shard = engine?.shards.get(number);
-      return shard !== undefined && shard.status !== 'closed' && shard.epoch <= request.epoch;
-    };
     if (engine === null) return answer(null);
-    const { rows } = engine.owner;
-    // A reader of the log may already have seen the commit that is in flight.
-    rows.after(Math.min(rows.group - 1, rows.durable + 1), () => {
-      if (!request.shards.every(isOwned)) return answer(null);
+    engine.owner.serveChanges(request, (changes) => {
+      if (changes === null) return answer(null);
       if (request.follows) this.#follow(request.range.from, from);
-      const changes = rows.committedChanges(request);
       answer(
         changes,
         changes.rows.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0),

@@ -107,7 +107,7 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
     "? 'owner-after-mailbox'",
     "? 'owner'",
   ]),
-  control('entries-by-first', 'an entry is named by its last position', MAIL, [
+  control('entries-by-first', 'an entry is named by its last position', 'transfers/outside', [
     'messages/courier',
     'parcels.at(-1)?.[0]',
     'parcels[0]?.[0]',

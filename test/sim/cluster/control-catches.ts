@@ -91,7 +91,7 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'outbox-not-recovered': by(2, /has only a debit|the row "o/),
   'taken-forgotten': by(24, BOOKED_TWICE),
   'transaction-overtaken': by(6, OVERTAKEN),
-  'entries-by-first': by(7, OVERTAKEN),
+  'entries-by-first': by(9, OVERTAKEN),
   'counts-drift': by(1, /the counts of shard/),
 
   'log-epoch-unchecked': by(26, LOST_ROWS),

@@ -3,6 +3,7 @@ import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
+import type { Action } from '../../transfers/orders.ts';
 import type { MailFaults } from './mail-faults.ts';
 import type { Plot } from './plan.ts';
 import { describeTransfers, drawTransferParameters, type TransferParameters } from './transfer-plan.ts';
@@ -100,6 +101,8 @@ export interface Spec {
   readonly transferOrders?: readonly [least: number, most: number];
   /** The faults of mail-faults.ts, of which a run has one entry. */
   readonly mailFaults?: readonly MailFaults[];
+  /** Limits the orders to these actions. */
+  readonly transferActions?: readonly Action[];
   /** Selects Postgres mode, and lists the possible shares of exchanges that fail. Requires `isSmall`. */
   readonly postgresFaults?: readonly number[];
   /** Draws a directed sequence of faults and lock requests, which replaces the random ones. */
@@ -155,8 +158,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
         ? null
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
     actors: spec.actorCalls === undefined ? null : { ...drawActorParameters(random, spec.actorCalls), ...spec.actors },
-    transfers:
-      spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec.mailFaults),
+    transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec),
   };
 }
 

@@ -477,6 +477,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     faults: { stop: [0, 3], freeze: [0, 1], skew: [0, 2] },
     faultMsMax: 300,
   }),
+  scenario('transfers/outside', 'a crowd of plain sends and sends in transactions goes through slow mailboxes', {
+    ...ON_UNRELIABLE_REGISTERS,
+    ...TRANSFERS,
+    sizes: [1],
+    busyMs: [100, 300],
+    transferActions: ['send', 'send', 'sendInTransaction'],
+    mailFaults: [{ lostMail: 0.95, kills: 0 }],
+  }),
   scenario('transfers/kills', 'the hosts of accounts are killed while they commit the messages of other hosts', {
     ...ON_UNRELIABLE_REGISTERS,
     ...TRANSFERS,

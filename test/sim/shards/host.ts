@@ -29,8 +29,8 @@ export class Host implements ShardHost {
   readonly #world: ShardWorld;
   readonly #life: Incarnation;
   readonly #ended = new AbortController();
-  /** The shards that it serves, with their latest states and the epochs in which it acquired them. */
-  readonly #shards = new Map<number, { state: State; readonly epoch: number }>();
+  /** The shards that it serves, with their latest states. */
+  readonly #shards = new Map<number, { state: State }>();
   /** How often it has everything applied while it goes on committing, as the release of another shard does. */
   readonly #eagerness: number;
   #owner!: ShardOwner;
@@ -57,7 +57,7 @@ export class Host implements ShardHost {
     if (owner === null) return this.#end('was too late');
     this.#owner = owner;
     if (former) counts.takeovers += 1;
-    await this.#acquire([]);
+    await this.#acquire(owner.shards);
     for (let step = 0; step < steps; step++) await this.#step();
     if (this.#world.rates.stalls > 0 && random.chance(0.7)) {
       this.#loseLease();
@@ -75,14 +75,9 @@ export class Host implements ShardHost {
     return hasAll;
   }
 
-  /** Answers a reader as kv/actors/hosting/requests.ts does. */
   answer(request: ChangesRequest, reply: (changes: Changes | null) => void): void {
-    const isOwned = (shard: number): boolean => (this.#shards.get(shard)?.epoch ?? Infinity) <= request.epoch;
     if (this.#shards.size === 0) return reply(null);
-    const { rows } = this.#owner;
-    rows.after(Math.min(rows.group - 1, rows.durable + 1), () =>
-      reply(this.hasLease && request.shards.every(isOwned) ? rows.committedChanges(request) : null),
-    );
+    this.#owner.serveChanges(request, (changes) => reply(this.hasLease ? changes : null));
   }
 
   async #step(): Promise<void> {
@@ -140,7 +135,7 @@ export class Host implements ShardHost {
       world.counts.acquisitions += 1;
       world.note(this.#life, 'has acquired', `${shard}: ${show([...rows])}`);
       if (this.hasLease) history.onInherited(rows);
-      this.#shards.set(shard, { state: history.stateOf(rows), epoch: owner.map.epoch });
+      this.#shards.set(shard, { state: history.stateOf(rows) });
     }
   }
 
