@@ -38,7 +38,7 @@ export function onQuorate({ Actor, actors }: Library, ledger: Ledger, parameters
     }
 
     transfer(to: number): number {
-      this.send(counters, String(to)).receive(nextMessage(this.state));
+      void counters.send(String(to)).receive(nextMessage(this.state));
       return ++this.state.count;
     }
 
