@@ -134,6 +134,8 @@ export interface DirectoryContents {
   readonly isRelocated: boolean;
   /** Whether it may hold keys. */
   readonly hasData: boolean;
+  /** Whether it has the format of an earlier release. Opening it locks that release out. */
+  readonly isOutdated: boolean;
 }
 
 /**
@@ -145,11 +147,12 @@ export async function inspectDataDirectory(path: string): Promise<DirectoryConte
     const directory = directoryAt(path, realEnv);
     const hasTables = (await tableFilesIn(path, realEnv)).length > 0;
     if (!hasTables && !(await directory.list()).includes(HARD_STATE)) return null;
-    const hard = (await readJson<HardState>(directory, HARD_STATE).catch(() => null))?.value;
+    const { value: hard, isOutdated = false } =
+      (await readJson<HardState>(directory, HARD_STATE).catch(() => null)) ?? {};
     // A node that has never been a member has only empty table files.
     const isUnused = hard?.syncedEpoch === 0 && hard.generation === 1;
     const isRelocated = hard?.place !== undefined && hard.place !== (await placeOf(path));
-    return { node: hard?.name ?? null, isRelocated, hasData: hasTables && !isUnused };
+    return { node: hard?.name ?? null, isRelocated, hasData: hasTables && !isUnused, isOutdated };
   } catch (error) {
     throw unusable(path, error);
   }

@@ -133,6 +133,15 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
   test(`a data directory of local mode opens whole (${version})`, () =>
     assertWhole(local, [{ local: true, dataDir: copyData(local) }]));
 
+  test(`a command leaves a stopped directory in its format (${version})`, async (t) => {
+    const dataDir = copyData(local);
+    const args = [COMMAND, 'backup', join(temporaryDirectory(), 'backup'), '--data-dir', dataDir];
+    const backup = startProgram(t, process.execPath, args);
+    assert.notEqual(await backup.ended(), 0);
+    assert.match(backup.output(), /upgrade the application first/);
+    assert.deepEqual(readFileSync(join(dataDir, 'hard-state')), readFileSync(join(local, 'data', 'hard-state')));
+  });
+
   test(`the data directories of three voters open whole (${version})`, async () =>
     assertWhole(paxos, voterOptions(copyData(paxos), await freePort())));
 

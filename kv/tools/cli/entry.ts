@@ -17,6 +17,7 @@ import { findSurroundings } from '../../node/modes/surroundings.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { standIn } from '../../node/store-manager.ts';
 import { castTo, CLUSTER } from '../../servers/casts.ts';
+import { inspectDataDirectory } from '../../storage/data-directory.ts';
 import { followHolder } from '../../storage/directory-lock.ts';
 import { storageAt } from '../../storage/replica.ts';
 import { pause } from '../../waiting.ts';
@@ -99,6 +100,11 @@ async function enterBackend(options: QuorateOptions, { leaseMs, mayCreate }: Ent
 
 /** An application that starts meanwhile joins the guest, and takes the directory over when the guest has stopped. */
 async function enterDirectory(dataDir: string, cookie: string | null, { leaseMs }: EntryOptions): Promise<Entry> {
+  if ((await inspectDataDirectory(dataDir))?.isOutdated === true)
+    throw new CommandError(
+      'state',
+      `${dataDir} has the format of an earlier release. Take a backup with that release, and upgrade the application first.`,
+    );
   const options = {
     local: true,
     dataDir,
