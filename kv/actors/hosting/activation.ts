@@ -1,9 +1,7 @@
 /** An actor in memory: its record, its queue of calls, and the parts that few actors need, which are created late. */
 import { Exit, type Pid, type Self } from '../../../runtime/index.ts';
 import type { LocalProcess, Scheduler, Timer } from '../../../runtime/internal.ts';
-import { log } from '../../coordination/log-messages.ts';
 import type { StoreError } from '../../errors.ts';
-import { decodeValue } from '../../key.ts';
 import { labelOf } from '../address.ts';
 import { PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall } from '../call.ts';
 import { cycleError, followProbe, type ProbedActor } from '../calls/cycles.ts';
@@ -26,7 +24,7 @@ import type { Transaction } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import type { HostedShard } from './hosted-shard.ts';
 import { ActivationInfo } from './inspection.ts';
-import { planRepair, type Repair } from './repair.ts';
+import { repairWithoutTurn, runRepair, type RepairedActor } from './run-repair.ts';
 
 export interface ActivationHost {
   readonly at: Scheduler;
@@ -44,7 +42,7 @@ export interface ActivationHost {
 
 const SMALL_ANSWER_BYTES = 1024;
 
-export class Activation implements Resident, TurnTaker, ProbedActor {
+export class Activation implements Resident, TurnTaker, ProbedActor, RepairedActor {
   readonly at: Scheduler;
   readonly record: ActorRecord;
   readonly shard: HostedShard;
@@ -53,6 +51,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
   #runner: Runner | null = null;
   #storage: Storage | null = null;
   #tasks: Tasks | null = null;
+  #lastRepair: Promise<void> | null = null;
   /** The number of promises in `track`, and the names in `runOnce`. */
   #tracked = 0;
   #names: Set<string> | null = null;
@@ -114,10 +113,14 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
     const refusal = isReader && this.runner.instance.isOpen ? null : this.#refusalOf(call);
     if (refusal !== null) return call.reply(refused(refusal));
     if (isReader) return this.track(this.#read(call));
-    if (method === REPAIR) this.#interruptIfDiscarded(call);
+    if (method === REPAIR)
+      return this.track((this.#lastRepair = Promise.resolve(this.#lastRepair).then(() => this.#repairSoon(call))));
     if (call.idempotencyKey !== undefined) this.runner.keys.prefetch(call);
-    this.turns.calls.add(call);
-    if (!this.turns.isTaken) this.#host.resumeSoon(this.turns);
+    this.#queue(call);
+  }
+
+  onDiscarded(id: string): void {
+    this.#tasks?.onDiscarded(id);
   }
 
   findQueued(matches: (call: ActorCall) => boolean): ActorCall | undefined {
@@ -181,7 +184,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
 
   answer(call: ActorCall): unknown {
     if (call.deadlineMs <= (this.#usedAtMs = this.at.env.now())) return call.reply(RETRY);
-    const answer = call.method === REPAIR ? this.#repair(call) : this.runner.answer(call);
+    const answer = call.method === REPAIR ? runRepair(this, call) : this.runner.answer(call);
     return answer instanceof Promise ? answer.then((one) => this.#reply(call, one)) : this.#reply(call, answer);
   }
 
@@ -227,26 +230,15 @@ export class Activation implements Resident, TurnTaker, ProbedActor {
     return actorError('actor_overloaded', 'not-applied', { actor: labelOf(type, key), limit });
   }
 
-  /** A message that hangs would otherwise keep the turn that its discarding needs. */
-  #interruptIfDiscarded({ args }: ActorCall): void {
-    const [repair] = decodeValue(args) as [Repair];
-    if (repair.kind === 'discard' && repair.id === this.#runner?.messageId) this.#runner.end(Exit.killed);
+  async #repairSoon(call: ActorCall): Promise<void> {
+    const answer = await repairWithoutTurn(this, call);
+    if (answer === RETRY) this.#queue(call);
+    else this.#reply(call, answer);
   }
 
-  #repair(call: ActorCall): ActorAnswer | Promise<ActorAnswer> {
-    const { at, record, runner } = this;
-    return runner.once(call, async (finish) => {
-      const [repair] = decodeValue(call.args) as [Repair];
-      const { kind, by } = repair;
-      const apply = await planRepair(record, repair);
-      if (apply === null) return finish(returned(REPAIR, false));
-      apply();
-      record.touch();
-      if (repair.kind === 'discard') this.#tasks?.onDiscarded(repair.id);
-      if (kind === 'replace' || kind === 'destroy') this.runner.instance.close();
-      if (by !== undefined) log(at, { code: 'actor_repaired', actor: runner.instance.label, action: kind, by });
-      return finish(returned(REPAIR, true));
-    });
+  #queue(call: ActorCall): void {
+    this.turns.calls.add(call);
+    if (!this.turns.isTaken) this.#host.resumeSoon(this.turns);
   }
 
   #createRunner(): Runner {

@@ -30,8 +30,8 @@ export function contentsEtagOf(actor: Pick<Head, 'state' | 'layout' | 'timers' |
 }
 
 /**
- * Resolves to a function that changes the record, or to null if the repair does not apply. It needs the actor's turn,
- * and `touch` must follow.
+ * Resolves to a function that changes the record, or to null if the repair does not apply. No turn may begin or end
+ * before that function is called, and `touch` must follow.
  */
 export async function planRepair(record: ActorRecord, repair: Repair): Promise<(() => void) | null> {
   switch (repair.kind) {

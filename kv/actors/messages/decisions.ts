@@ -12,7 +12,7 @@ export interface Decisions {
   readonly discard: () => void;
 }
 
-/** Resolves to null if the actor has no such message. It needs the actor's turn, in which no message leaves a queue. */
+/** Resolves to null if the actor has no such message. No message may leave a queue meanwhile. */
 export async function findMessage(record: ActorRecord, id: string): Promise<Decisions | null> {
   const { notes, mail, rows } = record;
   const timer = record.timers.find(({ parkedId }) => parkedId === id);

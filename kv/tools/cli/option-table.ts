@@ -298,6 +298,6 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
   parked: {
     list: { form: '[TYPE] [KEY]', help: 'lists the parked messages with their errors', options: ['limit'] },
     retry: { form: 'TYPE KEY ID', help: 'gives a parked message all its attempts again' },
-    discard: { form: 'TYPE KEY ID', help: 'deletes a parked message' },
+    discard: { form: 'TYPE KEY ID', help: 'deletes a message, also one that is waiting or running' },
   },
 };

@@ -54,6 +54,43 @@ for (const attemptsMax of [1, 10])
       assert.deepEqual(await countByLetter(), { [HEADS]: 1 });
     }));
 
+test('messages behind one that hangs are discarded and retried at once, each only once', () =>
+  onOneNode(Stuck, { attemptsMax: 1, afterParking: 'continue' }, async (subjects) => {
+    await subjects.send('a').noteAfterFailures('parked', 1);
+    await subjects.send('a').hang('hangs');
+    for (const item of ['unwanted', 'twice', 'last']) await subjects.send('a').note(item);
+    await sleep(100);
+    const { inbox } = await inspectActor(currentScheduler(), ADDRESS);
+    const [parked, , , twice] = inbox.map(({ id }) => ({ key: 'a', id }));
+    assert.ok(parked !== undefined && twice !== undefined);
+    const decided = [subjects.retry(parked), subjects.discard(twice), subjects.discard(twice), discard('unwanted')];
+    assert.deepEqual(await Promise.all(decided), [true, true, false, undefined]);
+    assert.deepEqual(labels(), ['parked', 'hangs']);
+    await discard('hangs');
+    await sleep(100);
+    assert.deepEqual([await itemsOf(), await countByLetter()], [['parked', 'last'], { [HEADS]: 1 }]);
+  }));
+
+test('a message that is discarded while its actor works off a backlog either runs or is discarded', () => {
+  class Brisk extends Journal {
+    async step(item: string): Promise<void> {
+      this.note(item);
+      await sleep(1);
+    }
+  }
+  return onOneNode(Brisk, {}, async (subjects) => {
+    const items = Array.from({ length: 90 }, (_, i) => String(i));
+    await Promise.all(items.map((item) => subjects.send('a').step(item)));
+    const discarded = new Set<unknown>();
+    for (const { id, args } of (await inspectActor(currentScheduler(), ADDRESS)).inbox.filter((_, i) => i % 3 === 0))
+      if (await subjects.discard({ key: 'a', id })) discarded.add((args as unknown[])[0]);
+    await sleep(1000);
+    assert.ok(discarded.size > 0);
+    const kept = items.filter((item) => !discarded.has(item));
+    assert.deepEqual([await itemsOf(), await countByLetter()], [kept, { [HEADS]: 1 }]);
+  });
+});
+
 test('a running task is aborted when it is discarded, and a task that waits for its slot never starts', () =>
   onOneNode(Stuck, { readOnly: ['mail'], concurrency: 2 }, async (subjects) => {
     for (const item of ['running', 'other', 'waiting', 'last']) await subjects.send('a').mail(item);
