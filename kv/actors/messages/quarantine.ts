@@ -5,7 +5,7 @@
  * recorded when the work comes up again has ended in a crash. Such work then runs with few others, and next time with
  * no other suspect. Only a crash in that last run counts as a failure, so work that merely ran beside it is not parked.
  */
-import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
+import { onAbort, sleep, type Scheduler } from '../../../runtime/internal.ts';
 import { actorError } from '../error-messages.ts';
 import { failed, failureCodeOf, type Outcome } from '../outcome.ts';
 import { Slots } from './slots.ts';
@@ -23,6 +23,8 @@ export interface WorkingShard {
 const CAPACITY = 4096;
 /** By the number of recorded starts, the share of `CAPACITY` that a suspect takes. */
 const WEIGHTS: readonly number[] = [1, CAPACITY / 16, CAPACITY];
+/** Work without a recorded start goes first, also if it comes up this much later, as an actor's next message does. */
+const HEAD_START_MS = 500;
 /** The first crash was not recorded. */
 const CRASHES_UNTIL_PROVEN: number = WEIGHTS.length + 1;
 
@@ -31,12 +33,14 @@ const slotsAt: WeakMap<Scheduler, Slots> = new WeakMap();
 
 /** The suspects of one shard. */
 export class Quarantine {
+  readonly #at: Scheduler;
   readonly #slots: Slots;
   readonly #crashedMs: number;
   readonly #shard: WorkingShard;
 
   /** `crashedMs` is the system time at which the shard was acquired after a crash, or -1. */
   constructor(at: Scheduler, crashedMs: number, shard: WorkingShard) {
+    this.#at = at;
     this.#slots = slotsAt.get(at) ?? new Slots(() => CAPACITY);
     slotsAt.set(at, this.#slots);
     this.#crashedMs = crashedMs;
@@ -55,13 +59,15 @@ export class Quarantine {
   /** `work` must commit its start, and resolve when its end is durable. */
   async run({ starts = 0 }: Startable, work: () => Promise<unknown>): Promise<void> {
     const weight = WEIGHTS[starts] ?? 0;
+    if (weight > 1) await sleep(this.#at.env, HEAD_START_MS, true);
     await this.#slots.take(weight);
     // The work of a host that has ended never continues.
     const unlisten = onAbort(this.#shard.signal, () => this.#slots.free(weight));
     if (this.#shard.signal.aborted) return;
     await work();
     unlisten();
-    this.#slots.free(weight);
+    if (weight > 1) this.#slots.free(weight);
+    else this.#at.env.setTimer(HEAD_START_MS, () => this.#slots.free(weight), true);
   }
 }
 

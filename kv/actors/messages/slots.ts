@@ -1,29 +1,30 @@
-/** Limits how much work runs at once. Work that waits gets its slots in order. */
-import { Fifo } from '../../../runtime/internal.ts';
+/** Limits how much work runs at once. Work that waits gets its slots in order, after the work that needs fewer. */
 
 export class Slots {
   readonly #limit: () => number;
-  readonly #waiting = new Fifo<readonly [count: number, start: () => void]>();
+  readonly #waiting: (readonly [count: number, start: () => void])[] = [];
   #used = 0;
 
   constructor(limit: () => number) {
     this.#limit = limit;
   }
 
-  /** Takes slots only if they are free and nothing waits. */
+  /** Takes slots only if they are free and it is next. */
   tryTake(count = 1): boolean {
-    if (this.#waiting.first !== undefined || this.#used + count > this.#limit()) return false;
+    if ((this.#waiting[0]?.[0] ?? Infinity) <= count || this.#used + count > this.#limit()) return false;
     this.#used += count;
     return true;
   }
 
   take(count = 1): Promise<void> {
-    return new Promise((start) => (this.tryTake(count) ? start() : this.#waiting.push([count, start])));
+    if (this.tryTake(count)) return Promise.resolve();
+    const place = this.#waiting.findLastIndex(([other]) => other <= count) + 1;
+    return new Promise((start) => this.#waiting.splice(place, 0, [count, start]));
   }
 
   free(count = 1): void {
     this.#used -= count;
-    for (let next; (next = this.#waiting.first) !== undefined && this.#used + next[0] <= this.#limit();) {
+    for (let next; (next = this.#waiting[0]) !== undefined && this.#used + next[0] <= this.#limit();) {
       this.#waiting.shift();
       this.#used += next[0];
       next[1]();

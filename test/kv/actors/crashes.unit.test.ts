@@ -80,9 +80,29 @@ for (const kind of KINDS)
       assert.deepEqual(await done(), innocent);
       isDeadly = false;
       assert.equal(await n1.run(() => subjects.retry(parked[0] as ParkedMessage)), true);
-      await cluster.advance(1000);
+      await cluster.advance(2000);
       assert.deepEqual([await done(), await n1.run(() => subjects.parked())], [[...innocent, 'killer'], []]);
     }));
+
+test('a message that has met one crash does not wait for long tasks that have met several', () => {
+  class Slow extends Worker {
+    override async idle(): Promise<void> {
+      await sleep(20_000);
+    }
+  }
+  return simulateActors(Slow, { nodes: 1, actors: { readOnly } }, async ({ cluster, subjects }) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => Promise.all(keysUpTo(3).map((key) => subjects.send(key).idle())));
+    for (let crashes = 1; crashes <= 3; crashes++) {
+      await cluster.advance(5000);
+      if (crashes === 3) await n1.run(() => subjects.send('a').noteSlowly('first', 1000));
+      if (crashes === 3) await n1.run(() => subjects.send('a').note('second'));
+      cluster.crash(n1);
+      await cluster.restart(n1);
+    }
+    await cluster.until(() => labels().includes('second'), { withinMs: 10_000 });
+  });
+});
 
 test('each crash uses up one attempt of the message that has caused it', () =>
   simulateActors(Worker, { nodes: 1, actors: { attemptsMax: 6, retryMs: 10 } }, async ({ cluster, subjects }) => {
