@@ -2,10 +2,11 @@
  * The rows of the shards that one host owns, with its commit loop. Changes take effect in memory at once, and join the
  * open _group_. A group becomes durable as a whole, and after all earlier groups.
  */
+import assert from 'node:assert/strict';
 import type { Env, TimerHandle } from '../../runtime/index.ts';
 import { afterTurn } from '../../runtime/internal.ts';
 import { Applier, type ApplierHost } from './applier.ts';
-import { encodeCommit } from './log-format.ts';
+import { encodeCommit, SLOTS } from './log-format.ts';
 import { withChanges, type Changes, type Query, type Row, type RowPage, type RowSource } from './pages.ts';
 import type { LogStore, RedoLog } from './redo-log.ts';
 import { StoredRows } from './stored-rows.ts';
@@ -200,6 +201,7 @@ export class OwnedRows implements RowSource, ApplierHost {
     const [log, applier] = [this.#log, this.#applier];
     if (changes.length > 0) {
       const [entry, entries] = [log.next, encodeCommit(log.next, log.header.epoch, changes)];
+      assert(entries.length <= SLOTS, 'A commit is larger than its log.');
       this.#isCleared = false;
       while (!applier.hasRoom(entries.length)) await applier.applyOlder();
       for (const one of entries) await log.append(one);

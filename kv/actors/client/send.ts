@@ -112,7 +112,8 @@ function join(call: Transaction, send: Send): void {
   const { sender, outgoing } = prepare(send);
   const { to, message } = outgoing;
   sender.backlogs.assertRoom(to.key, backlogMaxOf(send.receivers, call));
-  call.write(to.type.length + to.key.length + message.args.length).sends.push(outgoing);
+  const { method, args, idempotencyKey = '' } = message;
+  call.write(to.type.length + to.key.length + method.length + args.length + idempotencyKey.length).sends.push(outgoing);
 }
 
 function storeAlone(send: Send): Promise<void> {

@@ -75,7 +75,8 @@ export class Backlogs {
     let count = headIn(await this.#committed.get(shard, headKey(key)))?.mail?.[0][0] ?? 0;
     if (count >= limit) return true;
     for await (const [, { bytes }] of this.#mailboxes.entriesOf(shard))
-      if ((count += parcelsIn(bytes)[1].filter((parcel) => parcel[1] === key).length) >= limit) return true;
+      if ((count += parcelsIn(bytes)[1].filter(([, to, isDelayed]) => to === key && !isDelayed).length) >= limit)
+        return true;
     return false;
   }
 }

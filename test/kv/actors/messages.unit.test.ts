@@ -246,6 +246,28 @@ test('a full backlog drains although its messages send to their own actor', () =
     assert.deepEqual(await itemsOf(), ['first', 1, 2]);
   }));
 
+test('delayed messages do not count as backlog while no instance hosts their type', () =>
+  simulate({ nodes: 1 }, ({ nodes: [n1] }) =>
+    n1.run(async () => {
+      const subjects = actors(TYPE, Journal, { host: false, backlogMax: 3 });
+      for (const item of keysUpTo(10)) await subjects.send('a', { delayMs: 60_000 }).note(item);
+      for (const item of keysUpTo(3)) await subjects.send('a').note(item);
+      await assert.rejects(subjects.send('a').note('refused'), { code: 'overloaded' });
+    }),
+  ));
+
+test('the idempotency keys of its messages count toward the writes of a call', () => {
+  class Wordy extends Journal {
+    flood(): void {
+      for (let i = 0; i < 5000; i++)
+        this.send(simulated<Journal>(), 'b', { idempotencyKey: String(i).padEnd(4000) }).note(i);
+    }
+  }
+  return onOneNode(Wordy, {}, (subjects) =>
+    assert.rejects(subjects.get('a').flood(), errorWith('invalid_value', { condition: 'actor_call_too_large' })),
+  );
+});
+
 test('a message that waits behind a slow call takes no slot', () =>
   onOneNode(Journal, { concurrency: 1 }, async (subjects) => {
     const busy = subjects.get('b').noteSlowly('busy', 3000);
