@@ -116,6 +116,7 @@ export const ACTOR_ERRORS = {
     '<actor> cannot be migrated, because the store has lost some of its rows. Restore a backup into a new store.',
   ],
   actor_interrupted: ['stopped', 'The process of <actor> was killed while this method was running.'],
+  actor_canceled: ['aborted', 'This method of <actor> was canceled, through no fault of its own.'],
   actor_crashed: [
     'crashed',
     'The instance exited, was killed or stayed blocked each time that this method ran. Look for an endless loop, an unhandled error or a lack of memory.',

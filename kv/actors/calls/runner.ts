@@ -28,6 +28,7 @@ export class Runner {
   /** Ends the invocation that is waiting. */
   #interrupt: ((outcome: Outcome) => void) | null = null;
   #isPreparing = false;
+  #isCanceled = false;
 
   /** The runner ends with its process. If its host has ended too, the running method has no outcome. */
   constructor(self: LocalProcess, host: LocalProcess, instance: ActorInstance, record: ActorRecord) {
@@ -45,6 +46,12 @@ export class Runner {
   /** Rolls back the running method, and ends the process. */
   end(reason: unknown): void {
     innerOf(this.self).end(reason);
+  }
+
+  /** Ends the process like `end`. The messages, tasks and timers that are running use up no attempt. */
+  cancel(): void {
+    this.#isCanceled ||= this.self.alive;
+    this.end(Exit.killed);
   }
 
   /** Returns a promise only if the call has to wait. */
@@ -97,13 +104,18 @@ export class Runner {
     const { instance } = this;
     const { method } = invocation;
     if (!this.self.alive) return finish(this.interrupted());
-    if (method !== OPEN && !instance.profile.definition.methods.has(method)) {
-      const fields = { actor: instance.label, method, node: this.self.node };
-      return finish(failed(actorError('actor_method_missing', 'not-applied', fields)));
-    }
+    const refusal = method === OPEN ? null : this.refusalOf(method);
+    if (refusal !== null) return finish(refusal);
     const isReady = instance.isActive && !instance.mayWait(invocation);
     const result = isReady ? instance.invoke(invocation, finish) : this.#prepareAndInvoke(invocation, finish);
     return result instanceof Promise ? this.#unlessInterrupted(method, result, finish) : result;
+  }
+
+  /** The outcome of a method that the class lacks, or null. */
+  refusalOf(method: string): Outcome | null {
+    const { profile, label } = this.instance;
+    if (profile.definition.methods.has(method)) return null;
+    return failed(actorError('actor_method_missing', 'not-applied', { actor: label, method, node: this.self.node }));
   }
 
   #unlessInterrupted<T>(method: string, result: Promise<T>, finish: Finish<T>): Promise<T> {
@@ -119,7 +131,7 @@ export class Runner {
         const call = `${this.instance.label}.${method}`;
         log(at, { code: 'actor_stuck', call, limitMs: CALL_MS_MAX });
         this.#interrupt?.(failed(actorError('actor_method_stuck', 'unknown', { call, limit: CALL_MS_MAX })));
-        this.end(Exit.killed);
+        this.cancel();
       });
       this.#interrupt = (outcome) => {
         // The method may have finished in this very turn of the event loop.
@@ -184,6 +196,7 @@ export class Runner {
 
   /** The outcome of a method whose process has ended. */
   interrupted(): Outcome {
-    return failed(actorError('actor_interrupted', 'unknown', { actor: this.instance.label }));
+    const condition = this.#isCanceled ? 'actor_canceled' : 'actor_interrupted';
+    return failed(actorError(condition, 'unknown', { actor: this.instance.label }));
   }
 }

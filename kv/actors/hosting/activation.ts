@@ -143,6 +143,11 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     if (!names.has(name)) this.track((names.add(name), work().then(() => names.delete(name))));
   }
 
+  /** Rolls back the methods that are running. */
+  cancel(): void {
+    this.#runner?.cancel();
+  }
+
   /** Leaves memory as soon as nothing is left to do. */
   retire(): void {
     if (this.#status === 'staying') this.#status = 'retiring';

@@ -4,6 +4,7 @@
  */
 import type { Pid } from '../../../runtime/index.ts';
 import { afterTurn, onAbort } from '../../../runtime/internal.ts';
+import { PROCESSES_MS } from '../../coordination/lock-server/drain-times.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { isTransient } from '../../coordination/retry.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
@@ -140,6 +141,7 @@ export class Placement {
   /**
    * A shard keeps serving calls for as long as it runs work from before the shutdown, so that a slow method or a task
    * delays no other actor. The host stays while any method on its thread is running, because that may call an actor.
+   * Work that outlasts the shutdown is canceled, because a shard that is not released counts as crashed.
    */
   async #stop(): Promise<void> {
     const host = this.#host;
@@ -155,12 +157,12 @@ export class Placement {
       if (this.#wanted.size > 0 && host.isThreadBusy) await waitFor(this.#check(false));
       const { engine } = this;
       const shards = [...(engine?.shards.values() ?? [])];
-      const queued = new Set(
-        engine?.activations.inShards(new Set(shards)).flatMap((one) => (one.turns.isIdle ? [] : one.shard)),
-      );
+      const actors = engine?.activations.inShards(new Set(shards)) ?? [];
+      const queued = new Set(actors.flatMap((one) => (one.turns.isIdle ? [] : one.shard)));
+      const [isBacklogOver, isOver] = [BACKLOG_MS, PROCESSES_MS].map((ms) => env.now() > stoppedMs + ms);
       for (const shard of shards)
-        if (shard.busySinceMs > stoppedMs && (!queued.has(shard) || env.now() > stoppedMs + BACKLOG_MS))
-          shard.status = 'paused';
+        if (isOver || (shard.busySinceMs > stoppedMs && (isBacklogOver || !queued.has(shard)))) shard.status = 'paused';
+      if (isOver) for (const actor of actors) actor.cancel();
       const quiet = shards.filter((shard) => shard.status === 'paused' && isQuiet(shard));
       if (quiet.length === shards.length && !host.isThreadBusy) return waitFor(engine?.release(quiet, true));
       if (engine === null || quiet.length === 0) continue;

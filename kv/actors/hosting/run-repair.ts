@@ -1,5 +1,4 @@
 /** Runs the repairs of one actor. A method that hangs must not keep an operator from the actor's messages. */
-import { Exit } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { log } from '../../coordination/log-messages.ts';
 import { decodeValue } from '../../key.ts';
@@ -29,7 +28,7 @@ export async function repairWithoutTurn(actor: RepairedActor, call: ActorCall): 
   const [repair, { record, runner, running }] = [repairIn(call), actor];
   if (!('id' in repair)) return RETRY;
   if (repair.id === runner.messageId) {
-    if (repair.kind === 'discard') runner.end(Exit.killed);
+    if (repair.kind === 'discard') runner.cancel();
     return RETRY;
   }
   // The running method has its own copy of the timers.

@@ -16,6 +16,8 @@ export interface FailingActor {
 }
 
 export const RETRY_MS_MAX = 600_000;
+/** Work that has been canceled waits this long, so that an operator's repair gets the next turn. */
+export const CANCELED_MS = 1000;
 
 /** When work that has waited for a deploy since some time checks again. */
 export function nextDeployCheckMs(sinceMs: number, nowMs: number): number {
@@ -31,6 +33,7 @@ export function onFailure(
 ): (Message & { readonly retryMs: number }) | null {
   const nowMs = Math.ceil(at.env.systemTime());
   const code = failureCodeOf(outcome);
+  if (code === 'aborted') return { ...message, retryMs: nowMs + CANCELED_MS };
   const { detail, stack } = failureOf(outcome);
   const fields = { call: labelOf(definition.type, record.key, message.method), id: message.id, detail };
   if (code === 'no_method' || code === 'state_too_new') {

@@ -57,8 +57,7 @@ export class Tasks {
     this.#running.set(row.key, running);
     onStarted();
     const run = async (): Promise<void> => {
-      const isReadOnly = this.#actor.definition.readOnly.has(task.method);
-      const outcome = isReadOnly ? await runReader(this.#actor, this.#actor.runner.invocationOf(task), signal) : null;
+      const outcome = await this.#attempt(task, signal);
       await turns.perform(() => signal.aborted || this.#finish(row.key, task, outcome));
     };
     const runSuspect = async (): Promise<void> => {
@@ -84,7 +83,13 @@ export class Tasks {
     return this.#actor.record.mail.tasks.loaded.find(({ key }) => !this.#running.has(key));
   }
 
-  /** Without an outcome, this version of the class runs the method in the actor's turn. */
+  /** Resolves to null if this version of the class runs the method in the actor's turn. */
+  async #attempt(task: Message, signal: AbortSignal): Promise<Outcome | null> {
+    const { definition, runner } = this.#actor;
+    if (definition.readOnly.has(task.method)) return runReader(this.#actor, runner.invocationOf(task), signal);
+    return runner.refusalOf(task.method);
+  }
+
   #finish(key: string, task: Message, outcome: Outcome | null): void {
     const { record } = this.#actor;
     record.mail.tasks.remove(key);

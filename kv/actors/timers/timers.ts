@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
 import type { Receiver } from '../messages/deliverer.ts';
-import { nextDeployCheckMs, RETRY_MS_MAX } from '../messages/failures.ts';
+import { CANCELED_MS, nextDeployCheckMs, RETRY_MS_MAX } from '../messages/failures.ts';
 import { park } from '../messages/parked.ts';
 import { attemptsAfter, crashOutcome, isCrash } from '../messages/quarantine.ts';
 import { failureCodeOf, failureOf, hasReturned, type Outcome } from '../outcome.ts';
@@ -54,6 +54,8 @@ function onFailure({ at, record, definition }: Receiver, timer: ActorTimer, outc
   const code = failureCodeOf(outcome);
   if (code === 'state_too_new')
     return void change(record, timer, { dueMs: nextDeployCheckMs(firstDueMs, nowMs), starts: undefined });
+  if (code === 'aborted')
+    return void change(record, timer, { dueMs: nowMs + CANCELED_MS, starts: timer.starts && timer.starts - 1 });
   const { attempts, starts } = attemptsAfter(timer.failures, outcome);
   // A timer that hangs has held up all calls for minutes, so a short pause would let few of them through.
   const isStuck = code === 'timeout';

@@ -39,6 +39,7 @@ import { leaseClock, leaseTimes, type Incarnation, type LeaseId, type LeaseRecor
 import { OwnLease, type LeaseOwner } from '../leases/own-lease.ts';
 import { log } from '../log-messages.ts';
 import { BlockedHosts } from './blocked-hosts.ts';
+import { drainMsOf } from './drain-times.ts';
 import { isPending, type TrackedRequest } from './local-queue.ts';
 import { LockTable } from './lock-table.ts';
 import {
@@ -76,9 +77,6 @@ interface Client {
 /** The phases after `running` are those of a graceful shutdown. */
 type Phase = 'running' | 'draining' | 'finishing' | 'closed';
 
-/** How long a round of the shutdown waits for functions that hold locks, and for singletons and actors. */
-const DRAIN_MS = 5000;
-const DRAIN_SINGLETONS_MS = 20_000;
 const DRAIN_POLL_MS = 5;
 const FINISH_POLL_MS = 50;
 const NAMED_MAX = 10;
@@ -392,12 +390,6 @@ export class LockServer
       while (request.state === 'held' && env.now() < startedMs + timeoutOf(request.spec) && !this.self.signal.aborted)
         await pause(env, DRAIN_POLL_MS);
   }
-}
-
-/** Other processes hold their locks until they exit, so a shutdown waits only for singletons and hosts of actors. */
-function drainMsOf({ owner, lockKind }: LockRequest): number {
-  if (lockKind === 'singleton' || lockKind === 'actors') return DRAIN_SINGLETONS_MS;
-  return owner === null ? DRAIN_MS : 0;
 }
 
 function stoppingError({ key }: LockRequest): StoreError {

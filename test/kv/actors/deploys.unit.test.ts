@@ -17,6 +17,14 @@ class Mailer extends Counter {
     signal.removeEventListener('abort', onAbort);
     recordRun('finished', callId);
   }
+
+  async mailInTurn(ms: number): Promise<void> {
+    await this.mail(ms);
+  }
+
+  mailLater(ms: number): void {
+    this.after('mail', 0, 'mailInTurn', ms);
+  }
 }
 
 const OPTIONS = { readOnly: ['mail'] } as const;
@@ -48,6 +56,50 @@ test('a task that outlasts the shutdown is aborted, and runs again after the res
     await cluster.until(() => runs.length === 3, { withinMs: 20_000 });
     assert.deepEqual([labels(), runs[2]?.callId], [['started', 'aborted', 'started'], runs[0]?.callId]);
   }));
+
+for (const kind of ['task', 'message', 'timer'] as const)
+  test(`a ${kind} that outlasts many shutdowns counts neither as failed nor as crashed`, () =>
+    simulateActors(Mailer, { nodes: 1, actors: { ...OPTIONS, attemptsMax: 1 } }, async ({ cluster, subjects }) => {
+      const [[n1], keys] = [cluster.nodes, keysUpTo(20)];
+      const method = ({ task: 'mail', message: 'mailInTurn', timer: 'mailLater' } as const)[kind];
+      await n1.run(() => Promise.all(keys.map((key) => subjects.send(key)[method](200_000))));
+      for (let starts = 1; starts <= 4; starts++) {
+        // Suspects of a crash would run 16 at a time, and then alone.
+        await cluster.advance(3000);
+        assert.equal(count('started'), starts * keys.length);
+        await cluster.stop(n1);
+        await cluster.restart(n1);
+      }
+      assert.deepEqual(await n1.run(() => subjects.parked()), []);
+    }));
+
+test('a failed task whose method a rollback has removed waits for it, and holds up no message', () => {
+  class Failing extends Counter {
+    mail(): void {
+      recordRun('mail', this.callId);
+      if (runs.length === 1) throw new Error('The mail service is down.');
+    }
+  }
+  return simulate({ nodes: 1 }, async (cluster) => {
+    const [n1] = cluster.nodes;
+    const deployNewer = () => n1.run(() => actors(TYPE, Failing, { ...OPTIONS, retryMs: 3000 }));
+    const newer = await deployNewer();
+    runs.length = 0;
+    await n1.run(() => newer.send('a').mail());
+    await cluster.until(() => runs.length === 1);
+    await cluster.stop(n1);
+    await cluster.restart(n1);
+    const older = await n1.run(() => actors(TYPE, Counter));
+    await cluster.advance(5000);
+    await n1.run(() => older.send('a').add());
+    await cluster.advance(1000);
+    assert.deepEqual([await n1.run(() => older.get('a').read()), count('mail')], [1, 1]);
+    await cluster.stop(n1);
+    await cluster.restart(n1);
+    await deployNewer();
+    await cluster.until(() => count('mail') === 2, { withinMs: 20_000 });
+  });
+});
 
 test('while a stopping host finishes a task, the other actors of its shard keep answering', () =>
   simulateActors(Mailer, { actors: OPTIONS }, async ({ cluster, subjects, on, byRole }) => {

@@ -91,6 +91,17 @@ test('a message that is discarded while its actor works off a backlog either run
   });
 });
 
+test('a task that ends with a discarded message of its actor runs again, and uses up no attempt', () =>
+  onOneNode(Stuck, { readOnly: ['mail'], attemptsMax: 1 }, async (subjects) => {
+    await subjects.send('a').mail('task');
+    await sleep(100);
+    await subjects.send('a').hang('hangs');
+    await sleep(100);
+    await discard('hangs');
+    await sleep(2000);
+    assert.deepEqual([labels(), await subjects.parked()], [['task', 'hangs', 'task aborted', 'task'], []]);
+  }));
+
 test('a running task is aborted when it is discarded, and a task that waits for its slot never starts', () =>
   onOneNode(Stuck, { readOnly: ['mail'], concurrency: 2 }, async (subjects) => {
     for (const item of ['running', 'other', 'waiting', 'last']) await subjects.send('a').mail(item);
