@@ -145,7 +145,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
 
   /** Rolls back the methods that are running. */
   cancel(): void {
-    this.#runner?.cancel();
+    if (this.#tracked > 0) this.#runner?.cancel();
   }
 
   /** Leaves memory as soon as nothing is left to do. */

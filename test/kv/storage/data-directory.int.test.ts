@@ -99,7 +99,8 @@ test('a reset deletes nothing if one of the directories is in use', async () => 
 test("a reset deletes the node's state and keeps other files", async () => {
   const path = await usedDirectory();
   await writeFile(join(path, 'buckets', 'notes.txt'), '');
-  assert.deepEqual(await inspectDataDirectory(path), { node: HARD.name, isRelocated: false, hasData: true });
+  const contents = { node: HARD.name, isRelocated: false, hasData: true, isOutdated: false };
+  assert.deepEqual(await inspectDataDirectory(path), contents);
   await resetDataDirectories([path]);
   assert.deepEqual([await inspectDataDirectory(path), await load(path)], [null, null]);
   assert.deepEqual(await readdir(join(path, 'buckets')), ['notes.txt']);
