@@ -77,7 +77,10 @@ export const SHARD_CONTROLS: readonly ClusterControl[] = [
   control('releases-unapplied', 'a shard is released only when its rows have been applied', 'takeovers', [
     'shard-owner',
     'async release(shards) {',
-    'async release(shards) { for (const shard of shards.keys()) this.#since.delete(shard); await this.rows.whenDurable(); return this.#change((map) => this.#without(map, shards, false));',
+    `async release(shards) {
+       for (const shard of shards.keys()) this.#since.delete(shard);
+       await this.rows.whenDurable();
+       return this.#change((map) => this.#without(map, shards, false));`,
   ]),
   control('former-changes-map', 'only the holder of a log changes its shards in the map', 'takeovers', [
     'shard-owner',
