@@ -57,7 +57,7 @@ export class Host implements ShardHost {
     if (owner === null) return this.#end('was too late');
     this.#owner = owner;
     if (former) counts.takeovers += 1;
-    await this.#acquire(owner.shards);
+    await this.#acquire([]);
     for (let step = 0; step < steps; step++) await this.#step();
     if (this.#world.rates.stalls > 0 && random.chance(0.7)) {
       this.#loseLease();
