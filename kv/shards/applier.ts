@@ -41,6 +41,8 @@ const BYTES_MAX: number = 8 << 20;
 const ROWS_MAX = 8000;
 const ROWS_PER_BATCH = 1000;
 const BYTES_PER_BATCH: number = 2 << 20;
+/** The store queues operations beyond its own limit, and a commit would wait behind all of them. */
+const WRITES_AT_ONCE = 128;
 
 export class Applier {
   readonly #store: LogStore;
@@ -108,8 +110,11 @@ export class Applier {
       const batch = this.#nextBatch();
       await Promise.all([log.announce(this.#commits[0]?.entry ?? this.#end, batch.length > 0), this.#host.whenRead()]);
       for (const resolve of this.#waiting.splice(0)) resolve();
-      const { stamp } = log;
-      await Promise.all(batch.map((write) => this.#write(write, stamp)));
+      const [{ stamp }, writes] = [log, batch.values()];
+      const writeNext = async (): Promise<void> => {
+        for (const write of writes) await this.#write(write, stamp);
+      };
+      await Promise.all(batch.slice(0, WRITES_AT_ONCE).map(writeNext));
     }
     this.#isRunning = false;
   }

@@ -1,6 +1,7 @@
 /**
  * The rows that have been applied. Each is a register with the stamp of the batch that wrote it (PROTOCOL.md, 11.5).
  */
+import { HEAP_BYTES_MAX } from '../../runtime/internal.ts';
 import type { Registers, RegisterState, Swapped } from '../backends/registers.ts';
 import { sortable } from './bytes.ts';
 import type { Query, Row, RowPage } from './pages.ts';
@@ -10,8 +11,12 @@ export const ROWS = '$row';
 
 const LOG_BYTES = 3;
 export const STAMP_BYTES = 11;
-/** The versions of about this many rows are remembered, so that their next writes do not conflict. */
-const VERSIONS_MAX = 20_000;
+/**
+ * The versions of recent rows are remembered, so that their next writes do not conflict. With short keys, this size has
+ * room for the heads of all actors that fit into memory.
+ */
+const VERSIONS_BYTES: number = HEAP_BYTES_MAX / 256;
+const VERSION_BYTES = 96;
 
 export function stampOf(log: number, batch: number): string {
   return sortable(log).slice(-LOG_BYTES) + sortable(batch);
@@ -22,6 +27,7 @@ export class StoredRows {
   readonly #table: Table;
   #recent = new Map<string, number>();
   #older = new Map<string, number>();
+  #recentBytes = 0;
 
   constructor(registers: Registers, type: string) {
     this.#table = new Table(registers, ROWS, type);
@@ -62,8 +68,10 @@ export class StoredRows {
 
   #remember(key: string, { bytes, version }: RegisterState): void {
     if (bytes === null) return void (this.#recent.delete(key), this.#older.delete(key));
-    if (this.#recent.size === VERSIONS_MAX) [this.#older, this.#recent] = [this.#recent, new Map()];
-    this.#recent.set(key, version);
+    if (this.#recentBytes > VERSIONS_BYTES)
+      [this.#older, this.#recent, this.#recentBytes] = [this.#recent, new Map(), 0];
+    const { size } = this.#recent;
+    if (this.#recent.set(key, version).size > size) this.#recentBytes += VERSION_BYTES + key.length;
   }
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STORAGE } from '../../../kv/actors/storage/row-keys.ts';
+import { IN_FLIGHT_MAX } from '../../../kv/bucket/admission.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, type Collection, type RowKey, type RowListOptions } from '../../../kv/index.ts';
@@ -111,6 +112,20 @@ test('after a crash, an activation reads no row, and a row costs one read', (t) 
         paged.push(...page);
       assert.deepEqual(paged, [...Array(600).keys()].reverse());
     });
+  }));
+
+test('rows that are applied leave room in the store for commits', (t) =>
+  onOneNode(Table, {}, async (subjects) => {
+    const registers = registersAt(currentScheduler());
+    const swap = registers.swap.bind(registers);
+    let [running, most] = [0, 0];
+    t.mock.method(registers, 'swap', (...args: Parameters<typeof swap>) => {
+      most = Math.max(most, ++running);
+      return swap(...args).finally(() => (running -= 1));
+    });
+    await subjects.get('a').fill(0, 600);
+    await sleep(APPLIED_MS);
+    assert.ok(most > 1 && most < IN_FLIGHT_MAX, `${most} writes were in flight`);
   }));
 
 test('destroy hides all rows at once, without waiting for them to be deleted', (t) =>
