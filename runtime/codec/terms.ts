@@ -36,7 +36,7 @@ export function decodeOwn(bytes: Uint8Array): unknown {
   return decodeTerm(bytes, { isOwnNode: true, atoms: OWN_ATOMS, keepFloats: true });
 }
 
-const TEXT_BYTES_KEPT_MAX = 64 * 1024;
+const TEXT_BYTES_KEPT_MAX = 512 * 1024;
 let writing: TermWriter | null = null;
 let reading: Buffer = Buffer.allocUnsafeSlow(4096);
 

@@ -9,12 +9,18 @@
 import { kindOf } from '../../../runtime/internal.ts';
 import { decodeValue } from '../../key.ts';
 import { actorError } from '../error-messages.ts';
+import { CachedEncoding } from './cached-encoding.ts';
 import type { Fields } from './fields.ts';
 import { tryEncode } from './snapshot.ts';
 
 const CONTAINERS: ReadonlySet<string> = new Set(['object', 'list', 'map', 'set', 'date', 'bytes', 'typedArray']);
 
 type Path = readonly unknown[];
+
+interface Original {
+  readonly encoding: CachedEncoding;
+  before: string | null;
+}
 
 export class Aliases {
   /** Whether an original has been changed. Another attempt of that call on this object would find nothing to change. */
@@ -23,7 +29,7 @@ export class Aliases {
   /** The objects in the copies, with their paths in the state. */
   readonly #lent = new Map<unknown, Path>();
   /** The objects that the class has put into the state, with their encodings. It may keep them as defaults. */
-  readonly #originals = new Map<unknown, string | null>();
+  readonly #originals = new Map<unknown, Original>();
 
   constructor(actor: string) {
     this.#actor = actor;
@@ -52,7 +58,7 @@ export class Aliases {
     }
     for (const [part, path] of this.#lent)
       if (isRevocable(part as object)) revoke(part as object, () => this.#staleError(path));
-      else this.#originals.set(part, null);
+      else this.#addOriginal(part);
     this.#lent.clear();
   }
 
@@ -61,12 +67,12 @@ export class Aliases {
    * `state = { items: this.#items }` and a method changes `#items`.
    */
   watchOriginals(): () => void {
-    for (const original of this.#originals.keys()) this.#originals.set(original, encodeOrNull(original));
+    for (const original of this.#originals.values()) original.before = original.encoding.current;
     return () => this.#assertUnchanged();
   }
 
   #assertUnchanged(): void {
-    for (const [original, encoded] of this.#originals) this.isTainted ||= encodeOrNull(original) !== encoded;
+    for (const { encoding, before } of this.#originals.values()) this.isTainted ||= encoding.current !== before;
     if (this.isTainted) throw this.#staleError([]);
   }
 
@@ -74,12 +80,17 @@ export class Aliases {
   #addOriginals(part: unknown, path: Path, paths: Map<unknown, Path> | null): void {
     if (!isContainer(part)) return;
     if (this.#lent.size === 0 || !partsOf(part, path).some(([inner]) => this.#lent.has(inner)))
-      return void this.#originals.set(part, tryEncode(part));
+      return this.#addOriginal(part);
     for (const [name, inner] of entriesOf(part)) {
       if (this.#lent.has(part) && !this.#lent.has(inner))
         for (const [assigned, at] of partsOf(inner, [...path, name])) paths?.set(assigned, at);
       this.#addOriginals(inner, [...path, name], paths);
     }
+  }
+
+  #addOriginal(part: unknown): void {
+    const encoding = new CachedEncoding(part);
+    this.#originals.set(part, { encoding, before: encoding.current });
   }
 
   #staleError(path: Path): Error {
@@ -103,15 +114,6 @@ function partsOf(value: unknown, path: Path): (readonly [object, Path])[] {
   for (const [part, at] of parts)
     for (const [name, inner] of entriesOf(part)) if (isContainer(inner)) parts.push([inner, [...at, name]]);
   return parts;
-}
-
-/** A sealed copy may contain parts that have been revoked. */
-function encodeOrNull(original: unknown): string | null {
-  try {
-    return tryEncode(original);
-  } catch {
-    return null;
-  }
 }
 
 function redirect(object: Fields, name: string, path: Path): void {
