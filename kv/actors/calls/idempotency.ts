@@ -1,5 +1,5 @@
 /** The idempotency keys of an actor, which calls and messages share. Each is a row until it expires. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { decodeValue, encodeKey } from '../../key.ts';
 import { field, fieldsIn, numberAt, sortable, SORTABLE_BYTES } from '../../shards/bytes.ts';
 import { actorError } from '../error-messages.ts';
@@ -105,5 +105,5 @@ function argumentsDigestOf({ args }: KeyedRequest): string {
 }
 
 function shortHash(text: string): string {
-  return createHash('sha256').update(text).digest('base64').slice(0, 22);
+  return hash('sha256', text, 'base64').slice(0, 22);
 }

@@ -1,5 +1,5 @@
 /** Appends to the event log of an actor, and removes its oldest events. The events are consecutively numbered rows. */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Env } from '../../../runtime/index.ts';
 import { randomId } from '../../random-id.ts';
 import { numberAt, sortable, SORTABLE_BYTES } from '../../shards/bytes.ts';
@@ -33,10 +33,7 @@ export function eventIn(row: string): EventRow {
  * actor gives their numbers to other events.
  */
 export function digestAfter({ before, event }: EventRow): string {
-  return createHash('sha256')
-    .update(before + event, 'latin1')
-    .digest('hex')
-    .slice(0, DIGEST_BYTES);
+  return hash('sha256', Buffer.from(before + event, 'latin1')).slice(0, DIGEST_BYTES);
 }
 
 export function appendEvents(record: ActorRecord, events: readonly string[], definition: Definition, env: Env): void {
