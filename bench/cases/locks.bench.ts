@@ -12,7 +12,7 @@ import {
 } from '../load/cluster.ts';
 import { driveWarm } from '../load/drive.ts';
 import { missingEtcd } from '../load/etcd.ts';
-import { CALLERS, driveLevels, LEVEL_FIGURES, levelRatios } from '../load/levels.ts';
+import { CALLERS, driveLevels, latencyTarget, LEVEL_FIGURES, levelRatios, rateTarget } from '../load/levels.ts';
 import { WAITERS } from '../load/lock-holder.ts';
 import {
   startAdvisoryLocks,
@@ -26,7 +26,7 @@ import {
   type LockCycles,
   type LockService,
 } from '../load/locks.ts';
-import { missingPostgres } from '../load/postgres.ts';
+import { missingPostgres, startPostgres } from '../load/postgres.ts';
 import { DURABLE, missingRedis } from '../load/redis.ts';
 import { createUpdates } from '../load/updates.ts';
 import { measureLatency } from '../measure.ts';
@@ -39,7 +39,10 @@ const HELD = 100_000;
 
 type Start = () => Promise<LockService>;
 
+const ON_POSTGRES = 'quorate on Postgres';
+
 const ours: Start = () => startOurs(IN_MEMORY, 'exclusive');
+const startOnPostgres: Start = async () => startOurs({ ...DEFAULTS, postgres: await startPostgres() }, 'exclusive');
 
 /** Returns the variants that acquire and release free locks in a loop. */
 const cyclesOn =
@@ -153,10 +156,16 @@ export const lockCases: readonly BenchCase[] = [
     figures: LEVEL_FIGURES,
     variants: [
       newCycles('quorate', () => startOurs(DEFAULTS, 'exclusive')),
+      newCycles(ON_POSTGRES, startOnPostgres, missingPostgres),
       newCycles('postgres', startRowLocks, missingPostgres),
       newCycles('redlock', () => startRedlock(DURABLE), missingRedis),
     ],
-    ratios: levelRatios('quorate', 'postgres', 'redlock'),
+    ratios: [
+      rateTarget('`withLock` on new keys', 'quorate', 'redlock', 0.8),
+      latencyTarget('`withLock` on new keys', 'quorate', 'redlock', 1.5),
+      rateTarget('`withLock` on new keys in Postgres mode', ON_POSTGRES, 'postgres', 2),
+      ...levelRatios('quorate', 'postgres'),
+    ],
     passes: 2,
   },
   {

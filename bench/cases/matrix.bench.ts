@@ -77,6 +77,10 @@ function variantsOf(modes: readonly Mode[], count: number, measure: typeof measu
 
 const toPlain = (of: Mode, figure: string): Ratio => ({ figure, of, to: PLAIN });
 
+function onPaxos(call: WorkloadName, to: WorkloadName, label: string, atLeast: number): Ratio {
+  return { figure: `rate@${call}`, of: 'peers', to: 'peers', toFigure: `rate@${to}`, target: { label, atLeast } };
+}
+
 export const matrixCases: readonly BenchCase[] = [
   {
     name: 'matrix/calls',
@@ -94,6 +98,8 @@ export const matrixCases: readonly BenchCase[] = [
         toPlain(of, 'rate@lock, one key'),
         { figure: 'rate@actor, new', of, to: of, toFigure: 'rate@set, new keys' },
       ]),
+      onPaxos('set, one key', 'set, own keys', '`kv.set` of one key, to one key per caller', 1),
+      onPaxos('once, new keys', 'set, new keys', '`once` on new keys, to `kv.set`', 0.4),
       toPlain('Postgres', 'rate@actor, warm'),
       toPlain('Postgres', 'p50@actor, warm'),
     ],

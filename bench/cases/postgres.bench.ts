@@ -213,10 +213,13 @@ export const postgresCases: readonly BenchCase[] = [
   },
   {
     name: 'postgres/one-caller',
-    about: 'kv.get and kv.set with one caller, and prepared statements (target: one exchange, and at most x 2)',
+    about: 'kv.get and kv.set with one caller, and prepared statements',
     figures: { 'p50@get': 'us', 'exchanges@get': 'times', 'p50@set': 'us', 'exchanges@set': 'times' },
     variants: oursAndPlain(measureOneCaller),
-    ratios: ['p50@get', 'p50@set'].map((figure) => ({ figure, of: OURS, to: PLAIN })),
+    ratios: ['get', 'set'].map((call) => {
+      const label = `\`kv.${call}\` in Postgres mode, latency of one caller, to a prepared statement`;
+      return { figure: `p50@${call}`, of: OURS, to: PLAIN, target: { label, atMost: 2.5 } };
+    }),
     passes: 2,
   },
   {

@@ -1,5 +1,6 @@
 /** Measures how long an application waits before it can use the store, with the bundled package. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -33,11 +34,40 @@ function programOf(library: string): string {
   `;
 }
 
-async function driveStarts(size: Size, threads: number): Promise<Samples> {
+function lockingProgramOf(library: string): string {
+  return `
+    import { startQuorate, withLock } from ${JSON.stringify(library)};
+    const quorate = await startQuorate({ dataDir: process.argv[2], logger: false });
+    await withLock('first', () => console.log('locked'));
+    await quorate.stop();
+  `;
+}
+
+/** Returns the path of a program that has the package beside it. */
+function install(size: Size, sourceOf: (library: string) => string): string {
   const directory = createDirectory();
   if (!size.smoke) execFileSync(process.execPath, [STAGE, directory]);
   const program = join(directory, 'start.mjs');
-  writeFileSync(program, programOf(size.smoke ? new URL('../../kv/index.js', import.meta.url).href : 'quorate'));
+  writeFileSync(program, sourceOf(size.smoke ? new URL('../../kv/index.js', import.meta.url).href : 'quorate'));
+  return program;
+}
+
+/** Each start has a new data directory. */
+async function driveFirstLocks(size: Size): Promise<Samples> {
+  const program = install(size, lockingProgramOf);
+  const lock: number[] = [];
+  while (lock.length < size.of(STARTS, 1)) {
+    const startedMs = performance.now();
+    const child = spawn(process.execPath, [program, createDirectory()], { stdio: ['ignore', 'pipe', 'inherit'] });
+    child.stdout.once('data', () => lock.push((performance.now() - startedMs) * 1000));
+    const [code] = (await once(child, 'close')) as [number | null];
+    if (code !== 0) throw new Error(`the program exited with ${code}`);
+  }
+  return { lock };
+}
+
+async function driveStarts(size: Size, threads: number): Promise<Samples> {
+  const program = install(size, programOf);
   // This only finds a free port. Each application then runs its own EPMD on it.
   const epmd = await startEpmdServer(tcpTransport, realEnv, { host: '127.0.0.1', port: 0 });
   await epmd.close();
@@ -53,11 +83,13 @@ async function driveStarts(size: Size, threads: number): Promise<Samples> {
 
 export const startCase: BenchCase = {
   name: 'start',
-  about: 'a new OS process imports the package, starts a single-node cluster, and stops it',
-  figures: { import: 'us', ready: 'us', stop: 'us' },
+  about:
+    'a new OS process imports the package, starts a single-node cluster, and stops it; in local mode, the time from the start of the process until its first lock',
+  figures: { import: 'us', ready: 'us', stop: 'us', lock: 'us' },
   variants: [
     { name: 'quorate', run: (size) => driveStarts(size, 1) },
     { name: 'quorate, one thread', run: (size) => driveStarts(size, 0) },
+    { name: 'quorate, local mode', run: driveFirstLocks },
   ],
   passes: 1,
 };

@@ -14,11 +14,11 @@ import {
   type ClusterShape,
 } from '../load/cluster.ts';
 import { startCopies } from '../load/copies.ts';
-import type { Request } from '../load/drive.ts';
+import { driveWarm, type Request } from '../load/drive.ts';
 import { missingEtcd } from '../load/etcd.ts';
 import { createRounds, startFloor } from '../load/floor.ts';
 import { createDirectory } from '../load/directory.ts';
-import { driveLevels, LEVEL_FIGURES, levelRatios } from '../load/levels.ts';
+import { driveLevels, latencyTarget, LEVEL_FIGURES, levelRatios, rateTarget } from '../load/levels.ts';
 import { missingPostgres } from '../load/postgres.ts';
 import { DURABLE, missingRedis } from '../load/redis.ts';
 import {
@@ -34,6 +34,7 @@ import { createUpdates } from '../load/updates.ts';
 
 /** The number of keys that reads cycle through. */
 const KEYS = 1000;
+const LARGE = 'x'.repeat(100_000);
 const [THREADED, UNTHREADED] = ['quorate, memory', 'quorate, memory, one thread'];
 
 async function drivePuts(size: Size, start: () => Promise<Omit<Store, 'get'>>): Promise<Samples> {
@@ -41,6 +42,13 @@ async function drivePuts(size: Size, start: () => Promise<Omit<Store, 'get'>>): 
   const samples = await driveLevels(size, (i) => store.put(`key ${i}`, String(i)));
   await store.stop();
   return samples;
+}
+
+async function driveLarge(size: Size, start: () => Promise<Omit<Store, 'get'>>): Promise<Samples> {
+  const store = await start();
+  const { p50 } = await driveWarm(size, 1, (i) => store.put('key', LARGE + i));
+  await store.stop();
+  return { 'p50@1': [p50] };
 }
 
 async function driveGets(size: Size, start: () => Promise<Store>): Promise<Samples> {
@@ -114,7 +122,25 @@ export const storeCases: readonly BenchCase[] = [
       ...singleServers(drivePuts),
       { name: 'redis, not durable', missing: missingRedis, run: (size) => drivePuts(size, () => startRedisStore([])) },
     ],
-    ratios: levelRatios('quorate', 'floor', 'etcd', 'postgres', 'redis', 'gryadka'),
+    ratios: [
+      rateTarget('`PaxosKV.put`', 'quorate, put', 'floor', 0.3),
+      rateTarget('`PaxosKV.put`', 'quorate, put', 'etcd', 10),
+      rateTarget('`kv.set` of new keys', 'quorate', 'etcd', 8),
+      latencyTarget('`kv.set` of new keys', 'quorate', 'floor', 1.7),
+      latencyTarget('`kv.set` of new keys', 'quorate', 'etcd', 0.7),
+      ...levelRatios('quorate', 'postgres', 'redis', 'gryadka'),
+    ],
+  },
+  {
+    name: 'kv/large',
+    about: 'kv.set of 100 KB with one caller; the floor is three bare durable copies',
+    figures: { 'p50@1': 'us' },
+    variants: [
+      ours('quorate', driveLarge, DEFAULTS, SET_AND_GET),
+      { name: 'floor', run: (size) => driveLarge(size, () => startCopies(createDirectory())) },
+    ],
+    ratios: [latencyTarget('`kv.set` of 100 KB', 'quorate', 'floor', 2)],
+    passes: 2,
   },
   {
     ...common,

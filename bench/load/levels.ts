@@ -26,3 +26,13 @@ export async function driveLevels(size: Size, request: Request): Promise<Samples
 export function levelRatios(of: string, ...others: readonly string[]): Ratio[] {
   return others.flatMap((to) => [`rate@${CALLERS}`, 'p50@1'].map((figure) => ({ figure, of, to })));
 }
+
+/** The least ratio of the throughputs with 64 callers. */
+export function rateTarget(what: string, of: string, to: string, atLeast: number): Ratio {
+  return { figure: `rate@${CALLERS}`, of, to, target: { label: `${what}, ${CALLERS} callers, to ${to}`, atLeast } };
+}
+
+/** The highest ratio of the median latencies of a single caller. */
+export function latencyTarget(what: string, of: string, to: string, atMost: number): Ratio {
+  return { figure: 'p50@1', of, to, target: { label: `${what}, latency of one caller, to ${to}`, atMost } };
+}
