@@ -12,7 +12,10 @@
  *   therefore never returns (1.3), and a new incarnation has a higher ballot than all earlier ones (1.4).
  * - `choose`: a cell that is known to be chosen really is chosen (3.8).
  *
- * Not modeled: changes and their next ballots (3.4, 3.16), lifetimes (5; any value may be erased at any time), and the
+ * With `-DEARLY=1`, the first proposer creates the key as a change does (3.10): its fast cell has the round before that
+ * of its Prepare, and its next operation starts with an Accept at the ballot of that Prepare (3.16).
+ *
+ * Not modeled: the next ballots of Accepts (3.4), lifetimes (5; any value may be erased at any time), and the
  * limit of a cell's history (2.4). The only configuration change is one replacement, so that reads and retries meet
  * inherited acceptances. membership.pml models the other steps.
  *
@@ -33,6 +36,8 @@
 #define PUT_AGAIN 3
 #define READ_AFTER_ERASE 4
 #define JOINER_DECIDES 5
+#define PREPARE_SKIPPED 6
+#define OFFER_HELD 7
 
 /* The operations that each proposer runs in order, and whether the configuration changes meanwhile. */
 #define PUT 1
@@ -48,6 +53,9 @@
 #endif
 #ifndef CHANGE
 #define CHANGE 0
+#endif
+#ifndef EARLY
+#define EARLY 0
 #endif
 /* The number of ballots that the two proposers may use in total. */
 #ifndef ATTEMPTS
@@ -67,6 +75,9 @@
 #define ballot(p, k) (PROPOSERS * (k) + (p) + 1)
 #define proposerOf(b) (((b) - 1) % PROPOSERS)
 #define epochOf(b) ((b) > PER_EPOCH -> 2 : 1)
+/* 3.10: the ballot of the fast cell that comes with a Prepare. */
+#define isEarly(p) (EARLY && (p) == 0)
+#define offerAt(b) (isEarly(proposerOf(b)) && (b) > PROPOSERS -> (b) - PROPOSERS : (b))
 /* 6.2: (epoch, round + 1, 0) */
 #define floorAbove(b) (((b) - 1) / PROPOSERS * PROPOSERS + PROPOSERS + 1)
 
@@ -212,7 +223,8 @@ inline sendReply(m, p) {
   (member[m].promised != 0 -> x >= member[m].promised || isOff(304) : x >= member[m].floor || isOff(603))
 /* Whether the request can arrive and would have an effect. */
 #define getsPrepare(m, x) (has(prepares, x) && isActive(m, epochOf(x)) && isAllowed(m, x) && \
-  (member[m].promised != x || member[m].accepted == fast(x) && !has(accepters[fast(x)], m)))
+  (member[m].promised != x || has(fasts, x) && member[m].accepted == fast(offerAt(x)) && \
+  !has(accepters[fast(offerAt(x))], m)))
 #define getsAccept(m, x) (has(accepts, x) && isActive(m, epochOf(x)) && isAllowed(m, x) && \
   (member[m].accepted != classic(x) || !has(accepters[classic(x)], m)))
 /* 6.1, 6.2 */
@@ -229,7 +241,7 @@ inline tidy() {
     :: has(prepares | accepts, i) && !mayTake(A, i) && !mayTake(B, i) && !mayTake(C, i) && !mayTake(D, i) ->
       prepares = prepares & ~only(i);
       if
-      :: !isChosen(fast(i)) -> accepters[fast(i)] = 0; fasts = fasts & ~only(i)
+      :: has(fasts, i) && !isChosen(fast(offerAt(i))) -> accepters[fast(offerAt(i))] = 0; fasts = fasts & ~only(i)
       :: else
       fi;
       if
@@ -242,16 +254,18 @@ inline tidy() {
 }
 
 inline onPrepare(m) {
+  k = offerAt(b);
   if
   :: member[m].promised == 0 -> member[m].floorBefore = member[m].floor
   :: else
   fi;
   if
-  :: has(fasts, b) && member[m].accepted == 0 && member[m].promised < b -> accept(m, fast(b))
-  :: member[m].accepted == fast(b) -> accept(m, fast(b))
+  :: has(fasts, b) && member[m].accepted == 0 && member[m].promised < k &&
+     (k >= member[m].floorBefore || isOff(303) || isOff(603)) -> accept(m, fast(k))
+  :: has(fasts, b) && member[m].accepted == fast(k) -> accept(m, fast(k))
   :: else
   fi;
-  member[m].promised = b;
+  member[m].promised = (isOff(316) && member[m].accepted == fast(k) -> k : b);
   if
   :: proposer[proposerOf(b)].ballot == b && proposer[proposerOf(b)].phase == PREPARING -> sendReply(m, proposerOf(b))
   :: else
@@ -388,12 +402,12 @@ inline write(p, content) {
   clearReplies(p)
 }
 
-inline offer(p) {
+inline offer(p, at) {
   if
-  :: proposer[p].offers == 0 -> firstOffers = firstOffers | only(proposer[p].ballot)
+  :: proposer[p].offers == 0 -> firstOffers = firstOffers | only(at)
   :: else
   fi;
-  proposer[p].offers = proposer[p].offers | only(proposer[p].ballot)
+  proposer[p].offers = proposer[p].offers | only(at)
 }
 
 /* Sets `found` to the answer for `cell`. Its last change is a put, or the erase of the put before it. */
@@ -426,6 +440,16 @@ inline decide(p) {
   for (i : 0 .. MEMBERS - 1) {
     isForgotten = isForgotten || has(quorum, i) && changes != 0 && oldest < only(replyTo(p, i).floorBefore)
   }
+  /* A member that still holds the first offer has accepted no tombstone since. */
+  for (i : 0 .. MEMBERS - 1) {
+    j = replyTo(p, i).accepted;
+    if
+    :: isForgotten && has(quorum, i) && j != 0 && (only(ballotOf(j)) == oldest || isOff(3131)) ->
+      isForgotten = false;
+      reached(OFFER_HELD)
+    :: else
+    fi
+  }
   describe();
   k = proposer[p].ballot;
   if
@@ -446,12 +470,12 @@ inline decide(p) {
     :: isForgotten && !isOff(313) -> isKnown = true; choice = 255
     :: proposer[p].kind == PUT && !(cell & LIVE) && (!isForgotten || isOff(313)) ->
       isKnown = false;
-      offer(p);
+      offer(p, k);
       cell = cell | LIVE | only(k);
       proposer[p].result = 2 * k
     :: proposer[p].kind == ERASE && (cell & LIVE) && found == 2 * proposer[p].life && (!isForgotten || isOff(313)) ->
       isKnown = false;
-      offer(p);
+      offer(p, k);
       cell = changesOf(cell) | only(k);
       proposer[p].result = found + 1
     :: else ->
@@ -521,7 +545,7 @@ inline attempt(p) {
     fi;
     if
     :: proposer[p].kind == READ -> proposer[p].phase = READING
-    :: proposer[p].kind == PUT -> fasts = fasts | only(b); offer(p); sendPrepare(p)
+    :: proposer[p].kind == PUT -> fasts = fasts | only(b); k = offerAt(b); offer(p, k); sendPrepare(p)
     :: else -> sendPrepare(p)
     fi
   fi;
@@ -576,8 +600,11 @@ end:
 }
 
 /* 2.3, 3.15: a ballot is above the proposer's last, and at most one round above all others or first in its epoch. */
-#define canUse(p, x) (x > proposer[p].ballot && \
+#define isNext(p, x) (x > proposer[p].ballot && \
   (x <= max(proposer[0].ballot, proposer[1].ballot) + PROPOSERS || CHANGE && x <= PER_EPOCH + PROPOSERS && x > PER_EPOCH))
+#define takesTwoRounds(p) (isEarly(p) && proposer[p].phase == IDLE && (proposer[p].plan & 3) == PUT)
+#define canUse(p, x) \
+  (takesTwoRounds(p) -> isNext(p, x - PROPOSERS) && epochOf(x - PROPOSERS) == epochOf(x) : isNext(p, x))
 #define canBegin(operation) \
   ((operation) == PUT || (operation) == READ || (operation) == ERASE && newestHeld != 0 && (cellAt(newestHeld) & LIVE))
 #define canAttempt(p, x) (proposerOf(x) == p && attempts < ATTEMPTS && canUse(p, x) && \
@@ -600,6 +627,16 @@ inline receive(p) {
   fi
 }
 
+/* 3.16: all members have promised the ballot, and no Accept has used it. */
+inline eraseAtOnce(p) {
+  begin(p);
+  proposer[p].life = offerAt(proposer[p].ballot);
+  proposer[p].result = 2 * proposer[p].life + 1;
+  offer(p, proposer[p].ballot);
+  write(p, only(proposer[p].life) | only(proposer[p].ballot));
+  reached(PREPARE_SKIPPED)
+}
+
 proctype Proposer(byte p) {
 end:
   do
@@ -618,8 +655,13 @@ end:
       proposer[p].phase == ACCEPTING && isChosen(classic(proposer[p].ballot)) -> answer(p, proposer[p].result); b = 0
     }
   :: d_step {
-      proposer[p].phase >= PREPARING && has(fasts, proposer[p].ballot) && isChosen(fast(proposer[p].ballot)) ->
-      answer(p, 2 * proposer[p].ballot); b = 0
+      proposer[p].phase >= PREPARING && has(fasts, proposer[p].ballot) && isChosen(fast(offerAt(proposer[p].ballot))) ->
+      k = offerAt(proposer[p].ballot);
+      if
+      :: isEarly(p) && proposer[p].phase == PREPARING && (proposer[p].plan & 3) == ERASE -> answer(p, 2 * k); eraseAtOnce(p)
+      :: else -> answer(p, 2 * k)
+      fi;
+      b = 0
     }
   od
 }

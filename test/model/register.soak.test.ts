@@ -13,6 +13,9 @@ const SCOPES: readonly (readonly [about: string, definitions: string])[] = [
   ['two reads overlap with a put', 'FIRST=PUT SECOND=READ,READ'],
   ['a put and a read run while the configuration changes', 'CHANGE=1 FIRST=PUT SECOND=READ ATTEMPTS=2'],
   ['a key is erased and purged while the configuration changes', 'CHANGE=1 FIRST=PUT SECOND=ERASE'],
+  ['a change creates a key that is erased, purged and put again', 'EARLY=1 FIRST=PUT SECOND=ERASE,PUT'],
+  ['a change creates a key after its purge', 'EARLY=1 FIRST=PUT SECOND=PUT,ERASE ATTEMPTS=4'],
+  ['a change creates a key and deletes it without a Prepare', 'EARLY=1 FIRST=PUT,ERASE SECOND=READ,PUT'],
 ];
 
 /** Each rule is listed with the scope that catches its absence. `OFF=306` disables rule 3.6. */
@@ -25,6 +28,12 @@ const CONTROLS: readonly (readonly [rule: string, definitions: string])[] = [
   ['only a first attempt offers a fast value', 'OFF=310'],
   ['a retry recognizes its own applied change', 'OFF=312'],
   ['a retry ends as unknown if the key was purged after its offer', 'OFF=313'],
+  ['a fast cell is not below the low-water mark', 'OFF=303 EARLY=1 SECOND=PUT,ERASE'],
+  ['only a member that holds the first offer rules out a purge', 'OFF=3131 EARLY=1 SECOND=ERASE,PUT ATTEMPTS=4'],
+  [
+    'a member that takes a fast cell promises the ballot of its Prepare',
+    'OFF=316 EARLY=1 FIRST=PUT,ERASE SECOND=ERASE,PUT',
+  ],
   ['a read returns only a value that is known to be chosen', 'OFF=401 SECOND=READ,READ'],
   ['a read notices that the key was purged while it ran', 'OFF=402'],
   ['a key is purged only after all members have accepted the tombstone', 'OFF=601'],
@@ -37,6 +46,7 @@ const CONTROLS: readonly (readonly [rule: string, definitions: string])[] = [
 
 const REACHED: readonly (readonly [what: string, definitions: string])[] = [
   ['a fast value is chosen', 'REACH=FAST_CHOSEN'],
+  ['a change skips its Prepare after a fast round', 'REACH=PREPARE_SKIPPED EARLY=1 FIRST=PUT,ERASE'],
   ['a key is purged', 'REACH=FORGOTTEN'],
   ['a purged key is put again', 'REACH=PUT_AGAIN SECOND=ERASE,PUT'],
   ['a read finds that a key was erased', 'REACH=READ_AFTER_ERASE'],
