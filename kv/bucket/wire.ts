@@ -18,7 +18,7 @@
 import { isPid, isTuple, tuple, type Atom, type Env, type Pid, type RemoteName } from '../../runtime/index.ts';
 import { nameAtom, type TermWriter } from '../../runtime/internal.ts';
 import { assertVersion, PROTOCOL_VERSION, readConfig } from '../membership/messages.ts';
-import { lowWaterAbove, isZero, sameBallot, ZERO } from '../paxos/ballot.ts';
+import { lowWaterAbove, isZero, ZERO } from '../paxos/ballot.ts';
 import { withLife } from '../paxos/change.ts';
 import { hashText } from '../hash.ts';
 import type { Ballot, Cell, Member, RegisterReply, RegisterRequest } from '../paxos/messages.ts';
@@ -31,6 +31,7 @@ import {
   readBallot,
   readCell,
   readCount,
+  readFencing,
   readFlag,
   readLifetime,
   readText,
@@ -38,6 +39,7 @@ import {
   writeBallot,
   writeCell,
   writeCount,
+  writeFencing,
   writeFlag,
   writeLifetime,
   writeText,
@@ -58,14 +60,20 @@ const REQUEST: Atom = nameAtom('request');
 const REPLY: Atom = nameAtom('reply');
 
 const PREPARE = 1;
-const PREPARE_NEW = 2;
+const PREPARE_FAST = 2;
 const ACCEPT = 3;
 const READ = 4;
 const CHOSEN = 5;
 const FORGET = 6;
-const PREPARE_FAST = 7;
-const PREPARE_NEW_BOUND = 8;
-const PREPARE_RESERVING = 9;
+const PREPARE_RESERVING = 7;
+
+/** The flags of a fast cell. */
+const ONCE = 1;
+const BOUND = 2;
+const FENCED = 4;
+const COMBINED = 8;
+/** The cell has the round before that of its Prepare. */
+const EARLY = 16;
 
 const TAKEN = 1;
 const PROMISE = 2;
@@ -170,14 +178,8 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
         writeCount(writer, reservation.waitedMs);
         return writeCount(writer, reservation.forMs);
       }
-      const code = codeOfPrepare(fast, ballot);
-      pushHeader(writer, code, ballot, key);
-      if (code === PREPARE_FAST) writeCell(writer, fast as Cell);
-      else if (code !== PREPARE) {
-        const { value, bind } = fast as Cell;
-        writeText(writer, value as string);
-        if (bind !== null) writeLifetime(writer, bind);
-      }
+      pushHeader(writer, fast === null ? PREPARE : PREPARE_FAST, ballot, key);
+      if (fast !== null) writeFastCell(writer, fast, ballot);
       return;
     }
     case 'accept':
@@ -191,14 +193,9 @@ export function pushRequest(writer: TermWriter, message: RegisterRequest): void 
       pushHeader(writer, CHOSEN, ballot, key);
       return writeFlag(writer, message.fast);
     case 'purge':
-      return pushHeader(writer, FORGET, ballot, key);
+      pushHeader(writer, FORGET, ballot, key);
+      return writeCount(writer, message.lowWater.round - 1 - ballot.round);
   }
-}
-
-function codeOfPrepare(fast: Cell | null, ballot: Ballot): number {
-  if (fast === null) return PREPARE;
-  if (!isNewCell(fast, ballot)) return PREPARE_FAST;
-  return fast.bind === null ? PREPARE_NEW : PREPARE_NEW_BOUND;
 }
 
 function pushHeader(writer: TermWriter, code: number, { round }: Ballot, key: string): void {
@@ -229,15 +226,10 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
       const reservation = { waitedMs: readCount(reader), forMs: Math.min(readCount(reader), RESERVATION_MS_MAX) };
       return { kind: 'prepare', epoch, key, ballot, fast: null, reservation };
     }
-    case PREPARE_NEW:
-    case PREPARE_NEW_BOUND:
-      return { kind: 'prepare', epoch, key, ballot, fast: readNewCell(reader, ballot, code === PREPARE_NEW_BOUND) };
     case PREPARE_FAST:
-      return { kind: 'prepare', epoch, key, ballot, fast: readCell(reader) };
+      return { kind: 'prepare', epoch, key, ballot, fast: readFastCell(reader, ballot) };
     case ACCEPT: {
-      const distance = readCount(reader);
-      const next = distance === 0 ? null : { epoch, round: ballot.round + distance, proposer };
-      if (next !== null && next.round > ROUND_MAX) throw malformed('the next ballot of an Accept is out of range');
+      const next = readNext(reader, ballot);
       return { kind: 'accept', epoch, key, ballot, cell: readCell(reader), next };
     }
     case READ:
@@ -245,10 +237,16 @@ function readRequest(reader: FieldReader, { epoch, proposer }: RequestBatch): Re
     case CHOSEN:
       return { kind: 'chosen', epoch, key, ballot, fast: readFlag(reader) };
     case FORGET:
-      return { kind: 'purge', epoch, key, ballot, lowWater: lowWaterAbove(ballot) };
+      return { kind: 'purge', epoch, key, ballot, lowWater: lowWaterAbove(readNext(reader, ballot) ?? ballot) };
     default:
       throw malformed('unknown request code');
   }
+}
+
+function readNext(reader: FieldReader, { epoch, round, proposer }: Ballot): Ballot | null {
+  const distance = readCount(reader);
+  if (round + distance > ROUND_MAX) throw malformed('the next ballot of a request is out of range');
+  return distance === 0 ? null : { epoch, round: round + distance, proposer };
 }
 
 function readRound(reader: FieldReader): number {
@@ -366,19 +364,29 @@ function readReply(reader: FieldReader, batch: ReplyBatch, code: number, ballot:
   }
 }
 
-/**
- * Whether the cell comes from an unfenced put of a new key. Only its value and lifetime need to be sent, because the
- * rest follows from the ballot.
- */
-function isNewCell(cell: Cell, b: Ballot): boolean {
-  const isNew = cell.once && cell.history.length === 0 && sameBallot(cell.created, b) && isZero(cell.historyCut);
-  return isNew && cell.fencing === undefined && cell.value !== null;
+/** A fast cell creates its key, so its ballots follow from that of the Prepare. */
+function writeFastCell(writer: TermWriter, { once, value, created, bind, history, fencing }: Cell, b: Ballot): void {
+  writer.u8(
+    (once ? ONCE : 0) |
+      (bind !== null ? BOUND : 0) |
+      (fencing !== undefined ? FENCED : 0) |
+      (history.length > 0 ? COMBINED : 0) |
+      (created.round < b.round ? EARLY : 0),
+  );
+  writeText(writer, value as string);
+  if (bind !== null) writeLifetime(writer, bind);
+  if (fencing !== undefined) writeFencing(writer, fencing);
 }
 
 const NO_HISTORY: readonly Ballot[] = [];
 
-function readNewCell(reader: FieldReader, b: Ballot, isBound: boolean): Cell {
+function readFastCell(reader: FieldReader, b: Ballot): Cell {
+  const bits = reader.u8();
+  const created = (bits & EARLY) === 0 ? b : { epoch: b.epoch, round: b.round - 1, proposer: b.proposer };
+  if (bits >= 2 * EARLY || created.round === 0) throw malformed('invalid flags of a fast cell');
   const value = readText(reader);
-  const bind = isBound ? withLife(readLifetime(reader), b) : null;
-  return { live: true, once: true, value, created: b, bind, history: NO_HISTORY, historyCut: ZERO };
+  const bind = (bits & BOUND) === 0 ? null : withLife(readLifetime(reader), created);
+  const history = (bits & COMBINED) === 0 ? NO_HISTORY : [created, created];
+  const cell: Cell = { live: true, once: (bits & ONCE) !== 0, value, created, bind, history, historyCut: ZERO };
+  return (bits & FENCED) === 0 ? cell : { ...cell, fencing: readFencing(reader) };
 }

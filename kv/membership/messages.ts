@@ -23,7 +23,7 @@ import type { LogMark, LogReport } from '../storage/log-marks.ts';
 import { FIRST_ROUND_MAX } from './config.ts';
 
 /** The version of all messages of the store. Nodes with different versions refuse each other. */
-export const PROTOCOL_VERSION = 10;
+export const PROTOCOL_VERSION = 11;
 
 /** Why a node cannot use its tables. With `damaged` it can still vote on configurations, and start over. */
 export interface Trouble {

@@ -127,10 +127,11 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   // An incomplete member takes no fast cell (7.6). Otherwise: C alone accepts Z and is removed, all remaining members
   // accept Y as a fast cell, which chooses it, and a state transfer from C then replaces Y with Z.
   const fast = acceptor.isComplete ? m.fast : null;
+  const at = fast?.created ?? m.ballot;
   const known = acceptor.keys.get(m.key);
   if (known === undefined) {
-    if (m.ballot.round < acceptor.lowWater.round) return nack(acceptor, m.ballot, acceptor.lowWater, effects);
-    const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : m.ballot, fast !== null, fast);
+    if (at.round < acceptor.lowWater.round) return nack(acceptor, m.ballot, acceptor.lowWater, effects);
+    const entry = createEntry(acceptor, m.ballot, fast === null ? ZERO : at, fast !== null, fast);
     acceptor.keys.set(m.key, entry);
     if (fast !== null) watch(m.key, null, fast, effects);
     return promise(acceptor, m, entry, effects);
@@ -138,8 +139,8 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
   if (isLower(m.ballot, known.promised) || m.ballot.round < lowestRound(known, m))
     return nack(acceptor, m.ballot, known.promised, effects);
   // A lower promise does not prevent a fast acceptance, but any earlier acceptance does (3.3).
-  if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, m.ballot)) {
-    take(acceptor, known, m.ballot, m.ballot, true, fast);
+  if (fast !== null && isZero(known.acceptedAt) && isLower(known.promised, at) && at.round >= lowestRound(known, m)) {
+    take(acceptor, known, m.ballot, at, true, fast);
     watch(m.key, null, fast, effects);
     return promise(acceptor, m, known, effects);
   }
@@ -156,7 +157,7 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
  * and both would have to retry.
  */
 function lowestRound({ acceptedAt, fast, lowWaterBefore }: Entry, m: Prepare): number {
-  return Math.max(lowWaterBefore.round, acceptedAt.round + (fast && m.fast !== null ? 0 : 1));
+  return Math.max(lowWaterBefore.round, acceptedAt.round + (fast && m.fast?.once === true ? 0 : 1));
 }
 
 function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): void {
@@ -227,7 +228,7 @@ function onChosen(acceptor: Acceptor, m: Chosen, effects: AcceptorEffect[]): voi
   effects.push({ kind: 'learned', key: m.key, acceptedAt: entry.acceptedAt, cell: entry.cell as Cell });
 }
 
-/** Purges exactly the tombstone that all members accepted, unless a higher ballot was promised since (6.2). */
+/** Purges exactly the tombstone that all members accepted, unless the new mark is not above the promise (6.2). */
 function onPurge(acceptor: Acceptor, m: Purge, effects: AcceptorEffect[]): void {
   // An incomplete member purges nothing (7.6). Otherwise: a state transfer reads X from another member, X is erased and
   // purged here, and the state transfer then brings X back.
@@ -237,7 +238,7 @@ function onPurge(acceptor: Acceptor, m: Purge, effects: AcceptorEffect[]): void 
   // Without the first check: a delayed request purges a later tombstone at A and B, and C, which missed that tombstone,
   // brings its value back. Without the second: A and B promise ballot 4, purge the key with that promise, and accept Y
   // as a fast cell at ballot 3 together with C. Y is chosen, and the proposer of ballot 4 overwrites it.
-  if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt)) return;
+  if (!sameBallot(entry.acceptedAt, m.ballot) || !isLower(entry.promised, m.lowWater)) return;
   acceptor.lowWater = maxLowWater(acceptor.lowWater, m.lowWater);
   acceptor.clock = Math.max(acceptor.clock, m.lowWater.round);
   acceptor.keys.delete(m.key);
@@ -285,7 +286,7 @@ function promise(acceptor: Acceptor, m: Prepare, entry: Entry, effects: Acceptor
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen } = entry;
   // An incomplete member never replies `taken`, even if it has inherited the fast cell (7.6, see `onPrepare`).
   const message: RegisterReply =
-    fast && sameBallot(acceptedAt, m.ballot) && acceptor.isComplete
+    fast && m.fast !== null && sameBallot(acceptedAt, m.fast.created) && acceptor.isComplete
       ? { kind: 'taken', from, epoch, ballot: m.ballot, clock }
       : {
           kind: 'promise',

@@ -5,11 +5,11 @@
  */
 import { lowWaterAbove } from './ballot.ts';
 import { isPurgeable, makeCell, NOTHING_HELD } from './change.ts';
-import { countObservations, decide } from './decide.ts';
+import { countObservations, decide, mayHavePurged } from './decide.ts';
 import { countBits, resetAttempt } from './operation.ts';
 import { quorumSize } from './quorum.ts';
 import { decideRead } from './read.ts';
-import type { Outcome } from './decide.ts';
+import type { Offer, Outcome } from './decide.ts';
 import type { Operation } from './operation.ts';
 import type { Ballot, Cell, Config, Key, RegisterRequest, Report } from './messages.ts';
 import type { Prepared, Proposer, ProposerEffects } from './proposer-state.ts';
@@ -47,7 +47,11 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
   operation.attempts += 1;
   operation.wakeAtMs = timeoutOf(proposer, operation, nowMs);
   const prepared = isFirst && operation.kind === 'change' ? takePrepared(proposer, operation.key) : null;
-  const b = prepared === null ? nextBallot(proposer, config, operation.attempts) : prepared.next;
+  const all = (1 << config.members.length) - 1;
+  // A retry offers no fast cell (3.10). Otherwise: the first attempt is chosen but its replies are lost, the key is
+  // erased and purged, and all members accept the retry's fast cell, which creates the key a second time.
+  const isFast = isFirst && (operation.kind === 'put' || operation.isKeyNew) && (proposer.connected & all) === all;
+  const b = prepared?.next ?? nextBallot(proposer, config, roundsOf(operation));
   resetAttempt(operation, config, b, nowMs);
   operation.nackCount = config.members.length - countBits(proposer.connected);
   proposer.running.set(b.round, operation);
@@ -57,10 +61,7 @@ export function attempt(proposer: Proposer, operation: Operation, nowMs: number,
     const message: RegisterRequest = { kind: 'read', epoch: config.epoch, key: operation.key, ballot: b };
     return void out.push({ kind: 'send', to: proposer.connected, message });
   }
-  const all = (1 << config.members.length) - 1;
-  // A retry offers no fast cell (3.10). Otherwise: the first attempt is chosen but its replies are lost, the key is
-  // erased and purged, and all members accept the retry's fast cell, which creates the key a second time.
-  if (isFirst && operation.kind === 'put' && (proposer.connected & all) === all) offerFast(operation);
+  if (isFast) offerFast(operation);
   operation.phase = 'preparing';
   const { key, fastCell: fast } = operation;
   // This Prepare supersedes the cached next ballot of the key, which is lower (3.16).
@@ -108,11 +109,16 @@ export function answer(proposer: Proposer, operation: Operation, outcome: Outcom
 }
 
 /**
- * Returns a new ballot. Each retry skips more rounds (3.15): a proposer that keeps changing the key raises the promised
- * ballot while this Prepare is in flight, so a ballot just above the last known one would always be too low.
+ * Returns by how many rounds an attempt advances the clock. The fast cell of a change has a round of its own. Each retry
+ * skips more rounds (3.15): a proposer that keeps changing the key raises the promised ballot while this Prepare is in
+ * flight, so a ballot just above the last known one would always be too low.
  */
-function nextBallot(proposer: Proposer, config: Config, attempts: number): Ballot {
-  proposer.clock += attempts === 1 ? 1 : 2 ** Math.min(attempts, ROUND_SKIP_BITS_MAX);
+function roundsOf({ attempts, isKeyNew }: Operation): number {
+  return attempts === 1 && !isKeyNew ? 1 : 2 ** Math.min(attempts, ROUND_SKIP_BITS_MAX);
+}
+
+function nextBallot(proposer: Proposer, config: Config, rounds: number): Ballot {
+  proposer.clock += rounds;
   return { epoch: config.epoch, round: proposer.clock, proposer: proposer.number };
 }
 
@@ -123,12 +129,21 @@ function takePrepared(proposer: Proposer, key: Key): Prepared | null {
   return prepared;
 }
 
+/**
+ * A change offers its fast cell at the round before its Prepare, and so treats it like the offer of an earlier attempt
+ * (3.10). With one ballot for both: A has X, and B and C take the fast cell. The proposer hears A and B, and applies the
+ * change to X. That Accept is lost, another proposer gets the fast cell chosen, and the retry finds its ballot in the
+ * history and answers with the result for X.
+ */
 function offerFast(operation: Operation): void {
-  const { draft, result } = operation.change(null, operation.ballot);
-  if (draft === null) return;
-  operation.fastCell = makeCell(draft, null, operation.ballot);
-  operation.offer = { ballot: operation.ballot, result };
+  const { ballot: b, kind } = operation;
+  const at = kind === 'put' ? b : { epoch: b.epoch, round: b.round - 1, proposer: b.proposer };
+  const { draft, result } = operation.change(null, at);
+  if (draft?.live !== true) return;
+  operation.fastCell = makeCell(draft, null, at);
   operation.isExposed = true;
+  if (kind === 'put') operation.offer = { ballot: at, result };
+  else operation.offers = [{ ballot: at, result }];
 }
 
 /**
@@ -150,12 +165,16 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
   if (fast !== null && operation.okCount === config.members.length) {
     // If the Accept was already sent, it turns the fast acceptances into classic ones, so the hint must name those.
     const isFast = operation.phase === 'preparing';
-    out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: isFast } });
-    const { result } = operation.change(null, b);
+    const ballot = isFast ? fast.created : b;
+    out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot, fast: isFast } });
+    // No Accept has used the ballot that all members have promised (3.16).
+    if (isFast && operation.kind === 'change') rememberPrepared(proposer, key, { next: b, cell: fast });
+    const { result } = (operation.offers[0] ?? operation.offer) as Offer;
     return answer(proposer, operation, { kind: 'ok', result, cell: fast }, out);
   }
   if (operation.phase !== 'preparing') return;
-  if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
+  const isQuorum = countBits(operation.answered) === quorumSize(config.size);
+  if (isQuorum && !isInDoubt(operation)) waitForSlowest(proposer, operation, nowMs);
   if (operation.refused === 0) decideWhenDue(proposer, operation, nowMs, out);
   else onFewerExpected(proposer, operation, nowMs, out);
 }
@@ -177,10 +196,16 @@ export function onState(proposer: Proposer, operation: Operation, nowMs: number,
   if (countBits(operation.answered) === quorumSize(config.size)) waitForSlowest(proposer, operation, nowMs);
 }
 
-/** Whether the missing replies could still complete a fast round, or a quorum of observations for an erase. */
+/** Whether the promises so far would end the operation as `unknown`, although another one may rule out a purge. */
+function isInDoubt({ offers, promises, okCount, config }: Operation): boolean {
+  return okCount === 0 && mayHavePurged(offers, promises, config as Config);
+}
+
+/** Whether the missing replies could still complete a fast round or the observations for an erase, or end a doubt. */
 function isWorthWaiting(proposer: Proposer, operation: Operation): boolean {
   const rest = expectedCount(proposer, operation);
   if (rest === 0) return false;
+  if (isInDoubt(operation)) return true;
   const config = operation.config as Config;
   if (operation.fastCell !== null) {
     return operation.okCount === countBits(operation.answered) && operation.okCount + rest === config.members.length;
@@ -195,8 +220,9 @@ function executeDecision(proposer: Proposer, operation: Operation, nowMs: number
 }
 
 /** Returns the promises so far, with an equivalent report for each member that replied `taken`. */
-function promisesOf({ promises, okCount, fastCell, ballot: b }: Operation): readonly Report[] {
-  if (okCount === 0) return promises;
+function promisesOf({ promises, okCount, fastCell }: Operation): readonly Report[] {
+  if (fastCell === null || okCount === 0) return promises;
+  const b = fastCell.created;
   const taken = { ...NOTHING_HELD, acceptedAt: b, fast: true, cell: fastCell, acceptedEpoch: b.epoch, seen: null };
   return [...promises, ...new Array<Report>(okCount).fill(taken)];
 }
@@ -233,7 +259,7 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot: b, fast: false } });
     if (next !== null) rememberPrepared(proposer, key, { next, cell: cell as Cell });
     answer(proposer, operation, operation.outcome as Outcome, out);
-    if (!proposer.limits.purges || next !== null || !isPurgeable(cell)) return;
+    if (!proposer.limits.purges || !isPurgeable(cell)) return;
     // A purge needs every member (6.1).
     if (countBits(proposer.connected | operation.accepted) < config.members.length) return;
     operation.phase = 'collecting';
@@ -244,7 +270,8 @@ export function onAccepted(proposer: Proposer, operation: Operation, nowMs: numb
   // A purge needs all members (6.1). Otherwise a member that missed the tombstone would bring the old value back.
   if (operation.phase === 'collecting' && countBits(operation.accepted) === config.members.length) {
     leave(proposer, operation);
-    out.push({ kind: 'hint', message: { kind: 'purge', epoch: b.epoch, key, ballot: b, lowWater: lowWaterAbove(b) } });
+    const lowWater = lowWaterAbove(next ?? b);
+    out.push({ kind: 'hint', message: { kind: 'purge', epoch: b.epoch, key, ballot: b, lowWater } });
   }
 }
 

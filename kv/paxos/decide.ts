@@ -60,14 +60,9 @@ export function decide(operation: DecisionInput, replies: readonly Report[], con
     return known ? { kind: 'done', outcome } : { kind: 'write', cell, own: false, outcome };
   }
   const oldest = offers[0];
-  if (oldest !== undefined) {
-    // The offer may have been applied, and then pushed out of the history by later changes (3.13).
-    if (cell !== null && mayHaveDropped(cell, oldest.ballot)) return { kind: 'done', outcome: UNKNOWN };
-    // A member may have purged the key after the first offer (3.13). Without this check: the offer is chosen, the
-    // replies are lost, the key is erased and purged, and the retry creates it again.
-    if (replies.some((reply) => isLower(oldest.ballot, reply.lowWaterBefore)))
-      return { kind: 'done', outcome: UNKNOWN };
-  }
+  // The offer may have been applied, and then pushed out of the history by later changes (3.13).
+  const isDropped = oldest !== undefined && cell !== null && mayHaveDropped(cell, oldest.ballot);
+  if (isDropped || mayHavePurged(offers, replies, config)) return { kind: 'done', outcome: UNKNOWN };
   if (operation.kind === 'collect') return decideCollect(cell);
   const changed = operation.change(cell, b);
   if (changed.draft === null) {
@@ -81,6 +76,20 @@ export function decide(operation: DecisionInput, replies: readonly Report[], con
     return withoutEvidence(operation.life as Ballot, cell as Cell, replies);
   const next = makeCell(changed.draft, cell, b, operation.systemMs);
   return { kind: 'write', cell: next, own: true, outcome: { kind: 'ok', result: changed.result, cell: next } };
+}
+
+/**
+ * Whether a member may have purged the key after the first offer (3.13). Without this check: the offer is chosen, the
+ * replies are lost, the key is erased and purged, and the retry creates it again.
+ *
+ * A purge of any key raises the low-water mark. But a purge of this key needs a tombstone on every member (6.1), so it
+ * is ruled out by one member that still holds the offer.
+ */
+export function mayHavePurged(offers: readonly Offer[], replies: readonly Report[], { epoch }: Config): boolean {
+  const oldest = offers[0];
+  if (oldest === undefined) return false;
+  const isHeld = replies.some((reply) => reply.acceptedEpoch === epoch && sameBallot(reply.acceptedAt, oldest.ballot));
+  return !isHeld && replies.some((reply) => isLower(oldest.ballot, reply.lowWaterBefore));
 }
 
 /** Counts the replies whose members have themselves observed the end of the lifetime. */

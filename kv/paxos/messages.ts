@@ -130,7 +130,10 @@ export interface Prepare {
   readonly epoch: number;
   readonly key: Key;
   readonly ballot: Ballot;
-  /** The fast cell, which a member accepts immediately if it has no acceptance for the key (3.3). */
+  /**
+   * The fast cell, which a member accepts immediately if it has no acceptance for the key (3.3). The ballot of that
+   * acceptance is `fast.created`: `ballot` for a put, and the round before it for a change (3.10).
+   */
   readonly fast: Cell | null;
   /**
    * Asks a member that promises the ballot to refuse the Prepares of other proposers for `forMs` (3.17). `waitedMs` is
@@ -167,7 +170,10 @@ export interface Chosen {
   readonly fast: boolean;
 }
 
-/** All members have accepted the tombstone at `ballot`. The receiver drops the key and raises its low-water mark. */
+/**
+ * All members have accepted the tombstone at `ballot`. The receiver drops the key and raises its low-water mark to
+ * `lowWater`, which is above the next ballot of that Accept.
+ */
 export interface Purge {
   readonly kind: 'purge';
   readonly epoch: number;
@@ -204,9 +210,9 @@ export interface Promised extends ReplyHeader, Report {
 }
 
 /**
- * The short promise of a member that has accepted the fast cell of this ballot. The other fields of a promise are not
- * needed: only the first attempt of a put offers a fast cell, so there is no earlier offer that could have been purged,
- * and a put uses no observations.
+ * The short promise of a member that has accepted the fast cell of this Prepare. The other fields of a promise are not
+ * needed: a fast cell is the first offer of its operation, so there is no earlier offer that could have been purged,
+ * and only an erase uses observations.
  */
 export interface Taken extends ReplyHeader {
   readonly kind: 'taken';

@@ -31,6 +31,9 @@ export interface Operation {
   /** Opaque to the protocol. The shell uses it to find the caller. */
   readonly tag: unknown;
 
+  /** Whether the key probably does not exist, so that a change offers a fast cell (3.10). The shell sets it. */
+  isKeyNew: boolean;
+
   // Progress
   phase: Phase;
   config: Config | null;
@@ -132,6 +135,7 @@ function createOperation(
     isUrgent: settings.isUrgent ?? false,
     systemMs: settings.systemMs ?? 0,
     tag: settings.tag,
+    isKeyNew: false,
     phase: 'new',
     config: null,
     ballot: ZERO,

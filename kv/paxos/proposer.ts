@@ -5,7 +5,7 @@
  * Invariants:
  *
  * - Each ballot is used by one attempt. The proposer's number is new at every start, and its clock never decreases.
- * - Only the first attempt of a put offers a fast cell, and only if all members are connected.
+ * - Only the first attempt of an operation offers a fast cell, and only if all members are connected.
  * - The decision is made once per ballot. Later promises only count toward a unanimous fast round.
  * - A reply counts once per member, and only while the member that the configuration lists is connected.
  * - If an attempt offered the operation's change and ends without an answer, its ballot stays in `offers` for the rest

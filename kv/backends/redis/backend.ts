@@ -151,7 +151,7 @@ export class RedisBackend implements Backend {
     const done = await this.#run((settings) => createChange(key, changeOfCell(change), settings), options);
     const applied = done.result as Applied;
     if ('error' in applied) throw applied.error;
-    this.#garbage.onChanged(key, applied.current.bytes !== null);
+    this.#garbage.onChanged(key, !applied.isWritten && applied.current.bytes === null);
     // If the key was overwritten before the reply, the newer write has its own hint.
     if (applied.isWritten && done.kind === 'ok' && done.cell !== null) this.#hints.announce(key, done.cell);
     return applied;

@@ -35,8 +35,9 @@ export class GarbageCollector {
     this.#timer = env.setTimer(IDLE_MS, () => void this.#tick(), true);
   }
 
-  onChanged(key: Key, hasValue: boolean): void {
-    if (hasValue) this.#pending.delete(key);
+  /** A change that has written a tombstone leaves no garbage, because the proposer purges that itself. */
+  onChanged(key: Key, isGarbage: boolean): void {
+    if (!isGarbage) this.#pending.delete(key);
     else if (this.#pending.size < PENDING_MAX) this.#pending.set(key, this.#env.now() + IDLE_MS);
   }
 

@@ -72,7 +72,7 @@ export class Outbox {
   }
 }
 
-/** A request as the script `vote` takes it. Only a put offers a fast cell, so none is sent. */
+/** A request as the script `vote` takes it. Only a put and a voter offer fast cells, so none is sent. */
 export function encodeRequest(request: RegisterRequest): string {
   const { kind, key, ballot } = request;
   const second = kind === 'accept' ? (request.next ?? ballot) : kind === 'purge' ? request.lowWater : null;

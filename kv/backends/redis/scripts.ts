@@ -243,7 +243,7 @@ end
 
 function handle.purge(field, text, ballot, position, above)
   local entry = isComplete and not snapshot and parse(text)
-  if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised == ballot then
+  if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised < above then
     observe(above)
     floor = maxLowWater(floor, above)
     redis.call('HSET', HASH, 'floor', floor)

@@ -1,7 +1,8 @@
 /** Batches the outgoing messages of a proposer. All members get the same batch, so it is encoded once. */
 import type { Env, Self, TimerHandle } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, TermWriter, tuple2 } from '../../../runtime/internal.ts';
-import type { Config, Purge, RegisterRequest } from '../../paxos/messages.ts';
+import { KeyMap } from '../../key-map.ts';
+import type { Config, Key, Purge, RegisterRequest } from '../../paxos/messages.ts';
 import { acceptorName } from '../names.ts';
 import type { Needs } from '../context.ts';
 import {
@@ -85,27 +86,28 @@ export class Batches {
   }
 }
 
-const PURGE_DELAY_MS = 100;
+const PURGE_DELAY_MS = 1000;
 
 /**
- * Delays the purging of tombstones by 100 to 200 ms. A purge raises the low-water mark, so a put that is still in
- * flight with a lower ballot is refused. Its retry could not tell whether the put had been applied and purged, and
- * would end in `unknown`. The delay gives messages that were sent before the tombstones were accepted time to arrive.
+ * Delays the purging of tombstones by one to two seconds, and sends only the last purge of a key. A purge raises the
+ * low-water mark, so a write that is still in flight with a lower ballot is refused. Its retry may be unable to tell
+ * whether the write had been applied and purged, and then ends in `unknown`. The delay gives such writes time to finish.
  */
 export class PurgeDelay {
   readonly #env: Env;
-  readonly #send: (messages: readonly Purge[]) => void;
-  #fresh: Purge[] = [];
-  #held: Purge[] = [];
+  readonly #send: (messages: Iterable<Purge>) => void;
+  #fresh: Map<Key, Purge> = new KeyMap();
+  #held: Map<Key, Purge> = new KeyMap();
   #timer: TimerHandle | null = null;
 
-  constructor(env: Env, send: (messages: readonly Purge[]) => void) {
+  constructor(env: Env, send: (messages: Iterable<Purge>) => void) {
     this.#env = env;
     this.#send = send;
   }
 
   add(message: Purge): void {
-    this.#fresh.push(message);
+    this.#held.delete(message.key);
+    this.#fresh.set(message.key, message);
     this.#arm();
   }
 
@@ -121,8 +123,8 @@ export class PurgeDelay {
     this.#timer = null;
     const due = this.#held;
     this.#held = this.#fresh;
-    this.#fresh = [];
-    if (this.#held.length > 0) this.#arm();
-    if (due.length > 0) this.#send(due);
+    this.#fresh = new KeyMap();
+    if (this.#held.size > 0) this.#arm();
+    if (due.size > 0) this.#send(due.values());
   };
 }

@@ -15,6 +15,7 @@ import type { Self, TimerHandle } from '../../../runtime/index.ts';
 import { reasonOf } from '../../../runtime/internal.ts';
 import { maskOf, type BucketView } from '../../membership/view.ts';
 import { hasQuorum, wake } from '../../paxos/attempt.ts';
+import { isLower } from '../../paxos/ballot.ts';
 import { GAVE_UP } from '../../paxos/decide.ts';
 import type { Chosen, Purge, RegisterReply, RegisterRequest } from '../../paxos/messages.ts';
 import type { Operation } from '../../paxos/operation.ts';
@@ -233,7 +234,8 @@ export class ProposerEngine implements LocalProposer {
 
   /**
    * Starts the first attempt. The local acceptor's state lets it skip ballots that would be refused: rounds that were
-   * used by other proposers or before a restart, and an outdated ballot that was reserved by the previous change.
+   * used by other proposers or before a restart, and an outdated ballot that was reserved by the previous change. It
+   * also tells whether a change is likely to create its key.
    */
   #begin(operation: Operation): void {
     const { core } = this;
@@ -242,6 +244,7 @@ export class ProposerEngine implements LocalProposer {
       if (own.clock > core.clock) core.clock = own.clock;
       const next = core.cache.get(operation.key)?.next;
       if (next !== undefined && isOutdated(own, operation.key, next)) core.cache.delete(operation.key);
+      operation.isKeyNew = operation.kind === 'change' && !own.keys.has(operation.key);
     }
     startOperation(core, operation, this.#nowMs, this.#effects);
   }
@@ -361,9 +364,16 @@ export class ProposerEngine implements LocalProposer {
     if (this.#ownPlace >= 0) this.#shared.acceptor?.handleLocal(message);
   }
 
-  #sendPurges(messages: readonly Purge[]): void {
+  #sendPurges(messages: Iterable<Purge>): void {
     if (this.#isClosed) return;
-    for (const message of messages) if (message.epoch === this.core.config?.epoch) this.#broadcast(message);
+    const { cache, config } = this.core;
+    for (const message of messages) {
+      if (message.epoch !== config?.epoch) continue;
+      // A member that has purged the key refuses the ballot that was promised with the tombstone.
+      const next = cache.get(message.key)?.next;
+      if (next !== undefined && isLower(next, message.lowWater)) cache.delete(message.key);
+      this.#broadcast(message);
+    }
     this.#flush();
   }
 

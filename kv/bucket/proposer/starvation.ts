@@ -52,11 +52,11 @@ export class Starvation {
   }
 
   onAnswer(operation: Operation, outcome: Outcome, nowMs: number): void {
-    const { kind, key, offer, sinceMs, sentAtMs } = operation;
+    const { kind, key, offer, fastCell, sinceMs, sentAtMs } = operation;
     if (kind !== 'change') return;
     const before = this.#conflictsBefore(operation);
     this.#conflicts.delete(key);
-    if (outcome.kind !== 'ok' || offer !== null) return;
+    if (outcome.kind !== 'ok' || offer !== null || fastCell !== null) return;
     const version = versionOf(outcome.cell);
     if (this.#conflicts.size >= KEYS_MAX) this.#conflicts.clear();
     // A caller that repeats a change although the key stays the same is not losing to anyone.
