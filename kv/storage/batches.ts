@@ -9,7 +9,7 @@
  * The marker is a hash of the file name, and lets a reader find batches after a damaged one. Content that contains the
  * marker is scrambled, because a value that looks like a batch would make a torn write look like damage.
  */
-import { createCipheriv, createHash } from 'node:crypto';
+import { createCipheriv, hash } from 'node:crypto';
 import type { ReadableFile } from '../../runtime/index.ts';
 import { hashText } from '../hash.ts';
 
@@ -49,7 +49,7 @@ function markerOf(file: string): Buffer {
  * no secrecy.
  */
 function scramble(plain: Uint8Array): Uint8Array {
-  const key = createHash('sha256').update(plain).digest().subarray(0, KEY_BYTES);
+  const key = hash('sha256', plain, 'buffer').subarray(0, KEY_BYTES);
   return Buffer.concat([key, xorKeystream(key, plain)]);
 }
 
@@ -59,12 +59,7 @@ function xorKeystream(key: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 function checksum(file: string, head: Uint8Array, content: Uint8Array): Uint8Array {
-  return createHash('sha1')
-    .update(file)
-    .update(head)
-    .update(content)
-    .digest()
-    .subarray(0, HEAD_BYTES - SUM_AT);
+  return hash('sha1', Buffer.concat([Buffer.from(file), head, content]), 'buffer').subarray(0, HEAD_BYTES - SUM_AT);
 }
 
 /** A file is `torn` if only its last batch is invalid, and `damaged` if an earlier one is. */

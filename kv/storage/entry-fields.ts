@@ -16,6 +16,8 @@ import {
   writeCell,
   writeCount,
   writeText,
+  WHOLE_BALLOTS,
+  type BallotCoding,
 } from './fields.ts';
 
 const FAST = 1;
@@ -23,30 +25,30 @@ const CHOSEN = 2;
 const ACCEPTED = 4;
 const HOLDING_BITS = 7;
 
-export function writeHolding(writer: TermWriter, holding: Holding): void {
+export function writeHolding(writer: TermWriter, holding: Holding, ballots: BallotCoding = WHOLE_BALLOTS): void {
   const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = holding;
   writer.u8((fast ? FAST : 0) | (chosen ? CHOSEN : 0) | (cell !== null ? ACCEPTED : 0));
-  writeBallot(writer, lowWaterBefore);
+  ballots.write(writer, lowWaterBefore);
   if (cell === null) return;
-  writeBallot(writer, acceptedAt);
+  ballots.write(writer, acceptedAt);
   // The epoch is irrelevant once the cell is known to be chosen. Without it, equal cells have equal bytes on all
   // members.
   writeCount(writer, chosen ? 0 : acceptedEpoch);
-  writeCell(writer, cell);
+  writeCell(writer, cell, ballots);
 }
 
 /** Throws `bad_frame`. A member that has only promised sends nothing after its low-water mark. */
-export function readHolding(reader: FieldReader): Holding {
+export function readHolding(reader: FieldReader, ballots: BallotCoding = WHOLE_BALLOTS): Holding {
   const bits = reader.u8();
   const isAccepted = (bits & ACCEPTED) !== 0;
   if (bits > HOLDING_BITS || (bits !== 0 && !isAccepted)) throw malformed('invalid entry flags');
-  const lowWaterBefore = readBallot(reader);
+  const lowWaterBefore = ballots.read(reader);
   if (!isAccepted)
     return { acceptedAt: ZERO, fast: false, cell: null, chosen: false, acceptedEpoch: 0, lowWaterBefore };
-  const acceptedAt = readBallot(reader);
+  const acceptedAt = ballots.read(reader);
   if (isZero(acceptedAt)) throw malformed('a cell without its ballot');
   const acceptedEpoch = readCount(reader);
-  const cell = readCell(reader);
+  const cell = readCell(reader, ballots);
   return { acceptedAt, fast: (bits & FAST) !== 0, cell, chosen: (bits & CHOSEN) !== 0, acceptedEpoch, lowWaterBefore };
 }
 
@@ -54,20 +56,20 @@ export function readHolding(reader: FieldReader): Holding {
 type StoredEntry = Holding & { readonly promised: Ballot };
 
 /** Writes a key and its entry for a state transfer or a file. */
-export function writeEntry(writer: TermWriter, key: string, entry: StoredEntry): void {
+export function writeEntry(writer: TermWriter, key: string, entry: StoredEntry, ballots?: BallotCoding): void {
   writeText(writer, key);
-  writeStoredEntry(writer, entry);
+  writeStoredEntry(writer, entry, ballots);
 }
 
-function writeStoredEntry(writer: TermWriter, entry: StoredEntry): void {
+function writeStoredEntry(writer: TermWriter, entry: StoredEntry, ballots: BallotCoding = WHOLE_BALLOTS): void {
   // A ballot takes 16 bytes, and the promise of most keys is their acceptance.
-  writeBallot(writer, sameBallot(entry.promised, entry.acceptedAt) ? ZERO : entry.promised);
-  writeHolding(writer, entry);
+  ballots.write(writer, sameBallot(entry.promised, entry.acceptedAt) ? ZERO : entry.promised);
+  writeHolding(writer, entry, ballots);
 }
 
-export function readEntry(reader: FieldReader): KeyedEntry {
+export function readEntry(reader: FieldReader, ballots?: BallotCoding): KeyedEntry {
   const key = readText(reader);
-  return [key, readStoredEntry(reader)];
+  return [key, readStoredEntry(reader, ballots)];
 }
 
 /** Reads entries until the end of the input. */
@@ -105,9 +107,9 @@ function readPacked(reader: FieldReader): Entry {
   return entry;
 }
 
-function readStoredEntry(reader: FieldReader): Entry {
-  const written = readBallot(reader);
-  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = readHolding(reader);
+function readStoredEntry(reader: FieldReader, ballots: BallotCoding = WHOLE_BALLOTS): Entry {
+  const written = ballots.read(reader);
+  const { acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore } = readHolding(reader, ballots);
   const promised = isZero(written) ? acceptedAt : written;
   return { promised, acceptedAt, fast, cell, chosen, acceptedEpoch, lowWaterBefore, seen: null };
 }

@@ -165,6 +165,14 @@ export function readBallot(reader: FieldReader): Ballot {
   return { epoch, round, proposer };
 }
 
+/** How the ballots of a cell or an entry are encoded. */
+export interface BallotCoding {
+  write(writer: ByteWriter, b: Ballot): void;
+  read(reader: FieldReader): Ballot;
+}
+
+export const WHOLE_BALLOTS: BallotCoding = { write: writeBallot, read: readBallot };
+
 /**
  * Reads elements until the end of the input. Each counts toward the message's memory limit, as it grows when decoded.
  */
@@ -182,7 +190,7 @@ const FENCING = 16;
 const HISTORY = 32;
 const CELL_BITS = 63;
 
-export function writeCell(writer: TermWriter, cell: Cell): void {
+export function writeCell(writer: TermWriter, cell: Cell, ballots: BallotCoding = WHOLE_BALLOTS): void {
   const { live, once, bind, fencing, history, historyCut } = cell;
   const value = cell.value as string | null;
   const hasHistory = history.length > 0 || !isZero(historyCut);
@@ -194,52 +202,52 @@ export function writeCell(writer: TermWriter, cell: Cell): void {
       (fencing !== undefined ? FENCING : 0) |
       (hasHistory ? HISTORY : 0),
   );
-  writeBallot(writer, cell.created);
+  ballots.write(writer, cell.created);
   if (hasHistory) {
-    writeBallot(writer, historyCut);
-    writeHistory(writer, history);
+    ballots.write(writer, historyCut);
+    writeHistory(writer, history, ballots);
   }
   if (bind !== null) {
     writeLifetime(writer, bind);
-    writeBallot(writer, bind.life);
+    ballots.write(writer, bind.life);
   }
   if (fencing !== undefined) writeFencing(writer, fencing);
   if (value !== null) writeText(writer, value);
 }
 
 /** Consecutive changes often have the same proposer. Such a ballot is written as the difference between the rounds. */
-function writeHistory(writer: ByteWriter, history: readonly Ballot[]): void {
+function writeHistory(writer: ByteWriter, history: readonly Ballot[], ballots: BallotCoding): void {
   writeCount(writer, history.length);
   let newer = ZERO;
   for (const b of history) {
     const continuesRun = b.proposer === newer.proposer && b.epoch === newer.epoch && b.round < newer.round;
     writeCount(writer, continuesRun ? newer.round - b.round : 0);
-    if (!continuesRun) writeBallot(writer, b);
+    if (!continuesRun) ballots.write(writer, b);
     newer = b;
   }
 }
 
-function readHistory(reader: FieldReader): Ballot[] {
+function readHistory(reader: FieldReader, ballots: BallotCoding): Ballot[] {
   const length = readCount(reader);
   if (length > HISTORY_MAX) throw malformed('a cell history that is too long');
   const history: Ballot[] = [];
   for (let b = ZERO; history.length < length; history.push(b)) {
     const below = readCount(reader);
     if (below > b.round) throw malformed('a negative round');
-    b = below === 0 ? readBallot(reader) : { epoch: b.epoch, round: b.round - below, proposer: b.proposer };
+    b = below === 0 ? ballots.read(reader) : { epoch: b.epoch, round: b.round - below, proposer: b.proposer };
   }
   return history;
 }
 
 const NO_HISTORY: readonly Ballot[] = [];
 
-export function readCell(reader: FieldReader): Cell {
+export function readCell(reader: FieldReader, ballots: BallotCoding = WHOLE_BALLOTS): Cell {
   const bits = reader.u8();
   if (bits > CELL_BITS || (bits & (LIVE | ONCE)) === ONCE) throw malformed('invalid cell flags');
-  const created = readBallot(reader);
-  const historyCut = (bits & HISTORY) === 0 ? ZERO : readBallot(reader);
-  const history = (bits & HISTORY) === 0 ? NO_HISTORY : readHistory(reader);
-  const bind = (bits & BOUND) === 0 ? null : withLife(readLifetime(reader), readBallot(reader));
+  const created = ballots.read(reader);
+  const historyCut = (bits & HISTORY) === 0 ? ZERO : ballots.read(reader);
+  const history = (bits & HISTORY) === 0 ? NO_HISTORY : readHistory(reader, ballots);
+  const bind = (bits & BOUND) === 0 ? null : withLife(readLifetime(reader), ballots.read(reader));
   const fencing = (bits & FENCING) === 0 ? null : readFencing(reader);
   const value = (bits & VALUE) === 0 ? null : readValue(reader);
   const cell: Cell = {

@@ -9,16 +9,17 @@ import { readEntry, writeEntry } from './entry-fields.ts';
 import {
   FieldReader,
   malformed,
-  readBallot,
   readCount,
   readText,
-  writeBallot,
   writeCount,
   writeText,
+  WHOLE_BALLOTS,
+  type BallotCoding,
 } from './fields.ts';
 import type { LogPosition, TableInfo } from './files.ts';
 import type { Cursor } from './keys/block.ts';
 import { writeEntryAt } from './keys/shards.ts';
+import { NearBallots } from './near-ballots.ts';
 
 const CREATE = 1;
 const SELECT = 2;
@@ -29,6 +30,8 @@ const LOW_WATER = 6;
 const AFTER = 7;
 const END = 8;
 const CHANGES = 9;
+/** Like `SELECT`, but the records that follow have the ballots of near-ballots.ts. */
+const SELECT_NEAR = 10;
 
 export type TableRecord =
   | StoredRecord
@@ -41,6 +44,8 @@ export class RecordWriter {
   readonly #writer: TermWriter = new TermWriter(64 * 1024);
   /** The table that the following records belong to; 0 at the start of a batch. */
   #table = 0;
+  #selection = SELECT;
+  readonly #ballots = new NearBallots();
 
   get size(): number {
     return this.#writer.position;
@@ -65,29 +70,29 @@ export class RecordWriter {
   }
 
   record(table: number, record: TableRecord): void {
-    const writer = this.#select(table);
+    const [writer, ballots] = [this.#select(table, SELECT_NEAR), this.#ballots];
     switch (record.kind) {
       case 'entry':
         writer.u8(ENTRY);
-        return writeEntry(writer, record.key, record.entry);
+        return writeEntry(writer, record.key, record.entry, ballots);
       case 'purged':
         writer.u8(PURGED);
         writeText(writer, record.key);
-        return writeBallot(writer, record.lowWater);
+        return ballots.write(writer, record.lowWater);
       case 'lowWater':
         writer.u8(LOW_WATER);
-        writeBallot(writer, record.lowWater);
+        ballots.write(writer, record.lowWater);
         return writeCount(writer, record.clock);
       case 'chosen':
         writer.u8(CHOSEN);
         writeText(writer, record.key);
-        return writeBallot(writer, record.acceptedAt);
+        return ballots.write(writer, record.acceptedAt);
     }
   }
 
   /** The same as an `entry` record, without decoding the entry. */
   entryAt(table: number, cursor: Cursor): void {
-    this.#select(table).u8(ENTRY);
+    this.#select(table, SELECT).u8(ENTRY);
     writeEntryAt(this.#writer, cursor);
   }
 
@@ -109,9 +114,10 @@ export class RecordWriter {
     this.#writer.u8(END);
   }
 
-  #select(table: number): TermWriter {
-    if (table !== this.#table) {
-      this.#writer.u8(SELECT);
+  #select(table: number, selection: number): TermWriter {
+    if (table !== this.#table || selection !== this.#selection) {
+      this.#ballots.reset();
+      this.#writer.u8((this.#selection = selection));
       writeCount(this.#writer, (this.#table = table));
     }
     return this.#writer;
@@ -130,30 +136,31 @@ export interface Replay {
 /** Throws `bad_frame`. */
 export function readRecords(content: Uint8Array, replay: Replay): void {
   const reader = new FieldReader(content, true);
-  for (let table = 0; !reader.isAtEnd;) {
+  for (let table = 0, ballots = WHOLE_BALLOTS; !reader.isAtEnd;) {
     const kind = reader.u8();
-    if (kind === SELECT) table = readCount(reader);
+    if (kind === SELECT || kind === SELECT_NEAR)
+      [table, ballots] = [readCount(reader), kind === SELECT ? WHOLE_BALLOTS : new NearBallots()];
     else if (kind === CREATE)
       replay.create({ id: readCount(reader), bucket: String(reader.term()), createdEpoch: readCount(reader) });
     else if (kind === AFTER) replay.after({ segment: readCount(reader), batches: readCount(reader) });
     else if (kind === CHANGES) replay.changes(readCount(reader));
     else if (kind === END) replay.end();
-    else replay.record(table, readTableRecord(kind, reader));
+    else replay.record(table, readTableRecord(kind, reader, ballots));
   }
 }
 
-function readTableRecord(kind: number, reader: FieldReader): TableRecord {
+function readTableRecord(kind: number, reader: FieldReader, ballots: BallotCoding): TableRecord {
   switch (kind) {
     case ENTRY: {
-      const [key, entry] = readEntry(reader);
+      const [key, entry] = readEntry(reader, ballots);
       return { kind: 'entry', key, entry };
     }
     case PURGED:
-      return { kind: 'purged', key: readText(reader), lowWater: readBallot(reader) };
+      return { kind: 'purged', key: readText(reader), lowWater: ballots.read(reader) };
     case LOW_WATER:
-      return { kind: 'lowWater', lowWater: readBallot(reader), clock: readCount(reader) };
+      return { kind: 'lowWater', lowWater: ballots.read(reader), clock: readCount(reader) };
     case CHOSEN:
-      return { kind: 'chosen', key: readText(reader), acceptedAt: readBallot(reader) };
+      return { kind: 'chosen', key: readText(reader), acceptedAt: ballots.read(reader) };
     default:
       throw malformed('an unknown record');
   }
