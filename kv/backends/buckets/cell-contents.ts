@@ -99,6 +99,10 @@ export class CellContents implements Contents {
 function overwriteFor(request: OperationRequest, keys: ExternalKeys): ChangeOptions['overwrite'] {
   if (request.kind !== 'write' || request.expected !== 'any' || request.guard !== null || request.value === null)
     return undefined;
-  const { value, lifetime } = request;
-  return overwriteOf(value, lifetime === null || lifetime === 'kept' ? lifetime : keys.toStoreTime(lifetime));
+  const { value, lifetime, isCombined } = request;
+  return overwriteOf(
+    value,
+    lifetime === null || lifetime === 'kept' ? lifetime : keys.toStoreTime(lifetime),
+    isCombined,
+  );
 }

@@ -76,10 +76,16 @@ function encode({ cell, lease, writtenMs, isParent }: StoredCell): string {
 }
 
 /** The overwrite that sets a value, and either replaces the lifetimes by a TTL or finds none to keep. */
-export function overwriteOf(value: string, lifetime: Lifetime | null | 'kept'): ChangeOptions['overwrite'] {
-  if (lifetime === 'kept') return { bytes: String.fromCharCode(BARE) + value, tagMax: PLAIN };
+export function overwriteOf(
+  value: string,
+  lifetime: Lifetime | null | 'kept',
+  isCombined = false,
+): ChangeOptions['overwrite'] {
+  const whole = (bind: Lifetime | null): string => encodeCell({ live: true, value, bind, isCombined }, null, null, 0);
+  if (lifetime === 'kept')
+    return { bytes: isCombined ? whole(null) : String.fromCharCode(BARE) + value, tagMax: PLAIN };
   if (lifetime === null || (lifetime.pid ?? lifetime.node ?? lifetime.key) !== null) return undefined;
-  return { bytes: encodeCell({ live: true, value, bind: lifetime }, null, null, 0), tagMax: WITH_LIFETIME };
+  return { bytes: whole(lifetime), tagMax: WITH_LIFETIME };
 }
 
 export function decodeCell({ bytes, version, previous = 0 }: RegisterState): StoredCell | null {

@@ -26,6 +26,7 @@ import { refuseNoNode } from '../../calls/scheduler.ts';
 import { pause } from '../../waiting.ts';
 import { isInChange } from './apply-change.ts';
 import type { CommonOptions } from './kv-options.ts';
+import { Overwrites } from './overwrites.ts';
 import { failureOf, isDone, type ResultStyle } from './results.ts';
 
 export const RETRY_MS = 50;
@@ -90,8 +91,11 @@ function runUntraced<T>(
 ): Promise<T> {
   const at = runningScheduler();
   if (at === null) return withErrorStyle(refuseNoNode(), style, options);
-  if (options.noQuorum === 'retry' || options.signal !== undefined)
+  const overwrites = overwritesOf(at, bucket);
+  if (options.noQuorum === 'retry' || options.signal !== undefined) {
+    overwrites.sendBefore(request);
     return withErrorStyle(runWithRetries(at, bucket, request, options, style), style, options);
+  }
   return new Promise((resolve, reject) => {
     const { env } = at;
     const nowMs = env.now();
@@ -109,11 +113,25 @@ function runUntraced<T>(
         reject(error as Error);
       }
     };
-    const engine = localProposer(at, bucket);
-    if (engine !== null)
-      engine.run(createOperationOf(request, env, nowMs, (settled) => settleFairly(at, settled, settle)));
-    else runOnProposerThread(at, bucket, request, false, settle);
+    overwrites.run(request, nowMs, settle);
   });
+}
+
+const IDLE_BUCKETS_MAX = 1024;
+const overwritesAt: WeakMap<Scheduler, Map<string, Overwrites>> = new WeakMap();
+
+function overwritesOf(at: Scheduler, bucket: string): Overwrites {
+  const known = overwritesAt.get(at)?.get(bucket);
+  if (known !== undefined) return known;
+  const created = new Overwrites(at.env, (request, settle) => {
+    const engine = localProposer(at, bucket);
+    if (engine === null) return void runOnProposerThread(at, bucket, request, false, settle);
+    engine.run(createOperationOf(request, at.env, at.env.now(), (settled) => settleFairly(at, settled, settle)));
+  });
+  const all = overwritesAt.get(at) ?? new Map<string, Overwrites>();
+  if (all.size >= IDLE_BUCKETS_MAX) for (const [name, { isIdle }] of all) if (isIdle) all.delete(name);
+  overwritesAt.set(at, all.set(bucket, created));
+  return created;
 }
 
 /**
@@ -131,6 +149,7 @@ export async function runOnLocalProposer<T>(
   const deadline = env.now() + request.timeoutMs;
   const gate = closedGate();
   if (gate !== null) await gate;
+  overwritesAt.get(at)?.get(bucket)?.sendBefore(request);
   for (let wasRunning = false; ; wasRunning = true) {
     if (options.signal?.aborted === true) throw aborted('not-applied');
     if (wasRunning && !isBucketRunning(at, bucket)) throw stopped(bucket, 'not-applied');
