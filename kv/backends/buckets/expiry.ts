@@ -19,7 +19,7 @@ import type { StoredCell } from './stored-cell.ts';
 const RETRY_MS = 100;
 /** A watched key that is bound to another key is read at this interval. */
 const PARENT_POLL_MS = 1000;
-/** A sweep reads the whole bucket, so the pause after it is at least this many times its duration. */
+/** On Redis a sweep reads the whole bucket, so the pause after it is at least this many times its duration. */
 const SWEEP_PAUSES = 50;
 const SWEPT_AT_ONCE = 500;
 
@@ -137,7 +137,7 @@ export class Expiry {
     const claim: RegisterChange = (next) => (Number(termIn(next)) > startedMs ? KEEP : bytesOf(startedMs + intervalMs));
     if (!(await backend.change(turn, claim)).isWritten) return;
     for (let rest: KeyRange | null = ALL_KEYS; rest !== null && !this.#self.signal.aborted;) {
-      const page: KeysPage = await this.#keys.page(rest, SWEPT_AT_ONCE);
+      const page: KeysPage = await this.#keys.page(rest, SWEPT_AT_ONCE, Math.ceil(startedMs));
       const garbage = page.cells.filter(([, stored]) => this.#isGarbage(stored));
       await Promise.all(garbage.map(([key, stored]) => this.#keys.purge(key, stored)));
       rest = page.rest;

@@ -105,9 +105,13 @@ export class ExternalKeys {
   }
 
   /** Reads one page of the bucket's keys, including tombstones. It erases the keys whose lifetime has ended. */
-  async page({ from, to }: KeyRange, limit: number): Promise<KeysPage> {
+  async page({ from, to }: KeyRange, limit: number, dueByMs?: number): Promise<KeysPage> {
     const { prefix, sortPrefix } = this;
-    const { registers, rest } = await this.#store.backend.page({ from: sortPrefix + from, to: sortPrefix + to }, limit);
+    const { registers, rest } = await this.#store.backend.page(
+      { from: sortPrefix + from, to: sortPrefix + to },
+      limit,
+      { dueByMs },
+    );
     const refreshed = registers
       .map((one) => [fromRegisterKey(prefix, one.key), decodeCell(one) as StoredCell] as const)
       .map(async ([key, stored]) => {

@@ -40,6 +40,9 @@ const GUARDED = 3;
 /** An overwrite would look like a new incarnation, and so end the keys that are bound to this one. */
 const PARENT = 4;
 
+const BUCKETS = prefixOf('$bucket');
+const DUE_STEP_MS = 60_000;
+
 export function bucketPrefix(bucket: string): RegisterKey {
   return prefixOf('$bucket', bucket);
 }
@@ -99,6 +102,18 @@ export function decodeCell({ bytes, version, previous = 0 }: RegisterState): Sto
   const bind = cell.bind && { ...cell.bind, life: resolve(cell.bind.life) };
   const recent = cell.history.length > 1 ? cell.history.map(resolve) : history;
   return { cell: { ...cell, created: resolve(cell.created), history: recent, bind }, lease, writtenMs, isParent };
+}
+
+/**
+ * The system time from which a sweep must look at a register: that of a tombstone, an expiry, or 0 if a lifetime can end
+ * at any time. It is rounded down, so that most renewals of a TTL leave the index on it as it is.
+ */
+export function dueMsOf(key: RegisterKey, bytes: string | null): number | undefined {
+  if (bytes === null || bytes.charCodeAt(0) === BARE || !key.startsWith(BUCKETS)) return undefined;
+  const { cell, lease, writtenMs } = parse(bytes);
+  if (cell.live && (lease ?? cell.bind?.key ?? null) !== null) return 0;
+  const dueMs = cell.bind?.until ?? (cell.live ? Infinity : writtenMs);
+  return dueMs > Number.MAX_SAFE_INTEGER ? undefined : Math.max(0, dueMs - (dueMs % DUE_STEP_MS));
 }
 
 /** A cell without a lifetime or a fencing record. It is a tombstone if `value` is null. */

@@ -2,12 +2,12 @@
 import { sortKeyOfRegister } from '../register-order.ts';
 import type { Archive, RegisterSnapshot } from '../backend.ts';
 import { MISSING, type RegisterState } from '../registers.ts';
-import type { Client, Query } from './client.ts';
+import type { Client, Query, Statement } from './client.ts';
 import { postgresStoreError } from './error-messages.ts';
 import { ROWS_MAX, type Exchange, type Reply } from './exchange.ts';
 import { describeFailure } from './failures.ts';
 import { pageOfRows } from './pages.ts';
-import { callsIn, parseReply, quoteName, renderExchange, type ResultRow } from './sql.ts';
+import { parseReply, quoteName, statementsIn, type ResultRow } from './sql.ts';
 import { SEQUENCE } from './tables.ts';
 
 const NO_WORK: Exchange = {
@@ -33,7 +33,7 @@ export function postgresArchive(connect: () => Client, schema: string, namespace
       );
       const ask = async (work: Partial<Exchange>): Promise<Reply> => {
         const exchange = { ...NO_WORK, ...work };
-        const [row] = await queryOn(client)<ResultRow>(renderExchange(callsIn(schema, namespace), exchange));
+        const [row] = await queryOn(client)<ResultRow>(statementsIn(schema, namespace)(exchange));
         return parseReply(exchange, row as ResultRow);
       };
       return { ...registersOf(ask), size: Number(counted?.size), close: async () => client.close() };
@@ -61,7 +61,7 @@ function registersOf(ask: (work: Partial<Exchange>) => Promise<Reply>): Pick<Reg
 
 /** A failure closes the connection. */
 function queryOn(client: Client): Query {
-  return <Row>(sql: string) =>
+  return <Row>(sql: Statement | string) =>
     client.query<Row>(sql).catch((error: unknown) => {
       client.close();
       throw postgresStoreError('postgres_unavailable', 'not-applied', { why: describeFailure(error as Error) }, error);

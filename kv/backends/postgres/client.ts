@@ -14,7 +14,7 @@ interface PgClient extends Login {
   readonly connection: { readonly stream: { readonly encrypted?: boolean; destroy(): void } };
   password: unknown;
   connect(): Promise<unknown>;
-  query<Row>(sql: string): Promise<Result<Row> | Result<Row>[]>;
+  query<Row>(query: Statement | string): Promise<Result<Row> | Result<Row>[]>;
   on(event: 'error' | 'notification', listener: () => void): unknown;
 }
 
@@ -22,8 +22,15 @@ export interface PgModule {
   readonly Client: new (config: PostgresConfig & { fallback_application_name: string }) => PgClient;
 }
 
-/** Resolves to the rows of the last SELECT. */
-export type Query = <Row>(sql: string) => Promise<Row[]>;
+export interface Statement {
+  /** The name under which a connection may prepare it. */
+  readonly name?: string;
+  readonly text: string;
+  readonly values: unknown[];
+}
+
+/** Resolves to the rows of the last SELECT. Only a string may have several statements. */
+export type Query = <Row>(sql: Statement | string) => Promise<Row[]>;
 
 export interface Listener {
   /** The SQL that starts to listen. */
@@ -45,9 +52,12 @@ export class Client {
     this.#connect = () => this.#open(pg, settings, listener);
   }
 
-  readonly query: Query = async <Row>(sql: string) => {
+  readonly query: Query = async <Row>(sql: Statement | string) => {
     try {
-      return rowsOf(await (await (this.#connecting ??= this.#connect())).query<Row>(sql));
+      const client = await (this.#connecting ??= this.#connect());
+      // Behind a pooler, the next statement may reach another session.
+      const isUnnamed = typeof sql !== 'string' && this.route?.isPooled === true;
+      return rowsOf(await client.query<Row>(isUnnamed ? { text: sql.text, values: sql.values } : sql));
     } catch (error) {
       throw explainFailure(error);
     }

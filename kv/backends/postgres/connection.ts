@@ -4,14 +4,14 @@ import { pause, within } from '../../waiting.ts';
 import type { Archive, BackendHost } from '../backend.ts';
 import { externalError } from '../buckets/error-messages.ts';
 import { postgresArchive } from './archive.ts';
-import { Client, type PgModule, type Query } from './client.ts';
+import { Client, type PgModule, type Query, type Statement } from './client.ts';
 import { postgresError } from './error-messages.ts';
 import type { Connect } from './exchange.ts';
 import { asRefused, describeFailure, isRefusal } from './failures.ts';
 import { prepareNamespace } from './migration.ts';
 import { BUSY, prepareSchema } from './schema.ts';
 import type { PostgresSettings } from './settings.ts';
-import { callsIn, parseReply, renderExchange, type ResultRow } from './sql.ts';
+import { parseReply, renderListen, statementsIn, type ResultRow } from './sql.ts';
 
 export interface OpeningHost extends Pick<BackendHost, 'env' | 'namespace' | 'load' | 'mustExist'> {
   /** Aborts when the instance no longer wants to start. */
@@ -37,17 +37,17 @@ export async function connectToPostgres(settings: PostgresSettings, host: Openin
     schema,
     postgresArchive(() => new Client(pg, settings), schema, host.namespace),
   );
-  const call = callsIn(schema, host.namespace);
+  const statementOf = statementsIn(schema, host.namespace);
   return (listener) => {
-    const sql = `SELECT ${call('listen', `'${listener?.follower}'`)}`;
+    const sql = renderListen(schema, host.namespace, listener?.follower ?? '');
     const client = new Client(pg, settings, listener && { sql, onNotification: () => listener.onHinted() });
     return {
       exchange: async (exchange) => {
-        const [row] = await client.query<ResultRow>(renderExchange(call, exchange)).catch(async (error: unknown) => {
+        const [row] = await client.query<ResultRow>(statementOf(exchange)).catch(async (error: unknown) => {
           const refused = asRefused(error as Error);
           if (refused === null) throw error;
           // This fails too if the error has ended the session, or has prevented it.
-          await client.query('ROLLBACK').catch(() => Promise.reject(error as Error));
+          await client.query('SELECT').catch(() => Promise.reject(error as Error));
           throw refused;
         });
         return parseReply(exchange, row as ResultRow);
@@ -88,7 +88,7 @@ async function prepare(pg: PgModule, settings: PostgresSettings, host: OpeningHo
 }
 
 function limited(query: Query, host: OpeningHost): Query {
-  return async <Row>(sql: string) => {
+  return async <Row>(sql: Statement | string) => {
     const rows = await within(query<Row>(sql), host.env, START_MS, host.signal);
     if (rows === null) throw postgresError('postgres_silent', { timeoutMs: START_MS });
     host.onProgress();

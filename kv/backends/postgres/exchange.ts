@@ -1,6 +1,6 @@
 /**
  * What an instance sends to the database in one round trip, and what it gets back. An exchange commits a batch of
- * conditional writes, tells their followers, and then reads. sql.ts and functions.ts implement it.
+ * conditional writes, tells their followers, and then reads. procedure.ts implements it.
  *
  * Batches of different instances commit in parallel, and these rules keep that safe:
  *
@@ -34,6 +34,8 @@ export interface Write {
   readonly bytes: string | null;
   /** The version of a swap. An overwrite has `-1 - tagMax`. */
   readonly expected: number;
+  /** The time from which a page with `dueByMs` has the register. Without it, no such page has it. */
+  readonly dueMs?: number | undefined;
 }
 
 /** A writer has a random id, and numbers its batches from 1. */
@@ -66,6 +68,7 @@ export interface PageRequest {
   readonly limit: number;
   readonly valueBytes: number;
   readonly isReverse: boolean;
+  readonly dueByMs?: number | undefined;
 }
 
 export interface FollowChange {

@@ -19,8 +19,11 @@ const REFUSALS = [
   ['postgres_refused', /^(?:42501|ERR_INVALID_URL) |^ENOENT .*open|^08P01 .*startup parameter|URI malformed/],
 ] as const;
 
-/** The SQLSTATEs of lost connections, rollbacks, lock timeouts, cancellations and shutdowns. */
-const TRANSIENT = /^(?:08|40|55P03|57)/;
+/**
+ * The SQLSTATEs of lost connections, rollbacks, lock timeouts, cancellations and shutdowns. The last one is an internal
+ * error, which some versions report for a prepared call of a procedure that was dropped and created again.
+ */
+const TRANSIENT = /^(?:08|40|55P03|57|XX000)/;
 
 /** The part of an exchange to which each function of functions.ts belongs. */
 const PARTS: Readonly<Record<string, Part>> = {
@@ -56,8 +59,7 @@ export function asRefused(error: Error): Refused | null {
   const cause = error instanceof QuorateError ? error.cause : error;
   const { severity, code = '', where = '', message } = (cause ?? {}) as Partial<Record<string, string>>;
   if (severity === undefined || TRANSIENT.test(code)) return null;
-  // The last line of the context is the outermost function.
-  const name = /\bquorate_([a-z]+)_\d+\(.*$/.exec(where)?.[1] ?? '';
+  const name = /\bquorate_([a-z]+)_\d+\(/.exec(where)?.[1] ?? '';
   const reason = cause === error ? postgresError('postgres_statement_refused', { why: String(message) }, error) : error;
   return new Refused(PARTS[name] ?? 'other', reason);
 }

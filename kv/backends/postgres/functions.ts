@@ -3,13 +3,15 @@
  * each is one entry of pg_stat_statements. Their names end in the format, because namespaces of several formats may
  * share a schema.
  *
- * Lists of bytes are base64 with commas, and `-` is null. sql.ts renders the arguments and parses the results.
+ * PL/pgSQL prepares each expression again in every transaction, so the usual exchange runs few of them.
+ * Results are text with base64, because `pg` cannot read binary rows. sql.ts encodes the arguments and parses the results.
  */
 import { CLOCK_SKEW, HINTED_BATCHES_MAX, RETENTION, WRITER_RETENTION } from './exchange.ts';
 
 export const SUFFIX = '_3';
 /** Raise it when a function changes within a format. A start replaces the functions of a lower revision. */
-export const REVISION = 2;
+export const REVISION = 3;
+export const REVISION_MARK: string = `-- revision ${REVISION}`;
 export const BATCHES_PER_LAP = 256;
 /** A hint is announced on this channel, followed by the id of the follower. */
 export const CHANNEL = 'quorate_';
@@ -43,8 +45,8 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET row_secur
 function define(name: string, parameters: string, variables: string, body: string): string {
   return `CREATE OR REPLACE FUNCTION quorate_${name}${SUFFIX}(home text, ns text, ${parameters})
 RETURNS text LANGUAGE plpgsql ${SETTINGS} AS $$
+${REVISION_MARK}
 DECLARE
-  revision constant integer := ${REVISION};
   setting text := set_config('search_path', home || ', pg_temp', true);
   clock bigint := ${CLOCK};
   ${variables}
@@ -53,42 +55,45 @@ END $$;
 `;
 }
 
-const decoded = (list: string): string =>
-  `ARRAY(SELECT decode(item, 'base64') FROM unnest(string_to_array(${list}, ',')) item)`;
-
 /** Hints are unlogged, so their commit need not wait for the disk or a standby. */
 const NO_SYNC = "setting := set_config('synchronous_commit', 'off', true)";
 
-/** Formats the rows of a query as `part key version previous value`, with `?` for a value that is left out. */
-function formatted(rows: string, order: string): string {
-  return `(SELECT coalesce(string_agg(concat_ws(' ', part, encode(key, 'base64'), version, previous,
-      CASE WHEN value IS NULL THEN '-' WHEN before > ${PART_BYTES} THEN '?' ELSE encode(value, 'base64') END), ','), '')
-    FROM (SELECT *, sum(octet_length(value)) OVER (ORDER BY ${order} ROWS UNBOUNDED PRECEDING) - octet_length(value) AS before
-      FROM (${rows}) found) sized)`;
+const LINES = 'found_row record; lines text[]; sent bigint;';
+const JOINED = "coalesce(array_to_string(lines, ','), '')";
+
+/** Adds the rows of a query to `lines` as `part key version previous value`, with `?` for a value that is left out. */
+function addLines(rows: string): string {
+  return `FOR found_row IN ${rows} LOOP
+    lines := lines || concat_ws(' ', found_row.part, encode(found_row.key, 'base64'), found_row.version, found_row.previous,
+      CASE WHEN found_row.value IS NULL THEN '-' WHEN sent > ${PART_BYTES} THEN '?' ELSE encode(found_row.value, 'base64') END);
+    sent := coalesce(sent, 0) + coalesce(octet_length(found_row.value), 0);
+  END LOOP;`;
 }
 
 /**
  * Small values come first, so that large ones cannot keep a lease from being read. Each id has its own lookup, because
  * with `= ANY` a plan that is made for a small table reads the whole namespace.
  */
-function rowsOf(ids: string): string {
-  return formatted(
-    `SELECT 0 AS part, r.* FROM (SELECT DISTINCT unnest(${ids}) AS wanted_id) wanted,
-      LATERAL (SELECT * FROM quorate_values WHERE namespace = ns AND id = wanted_id LIMIT 1) r`,
-    'octet_length(value)',
-  );
+function addRowsOf(ids: string): string {
+  return addLines(`SELECT 0 AS part, r.* FROM (SELECT unnest(${ids}) AS wanted_id) wanted, LATERAL (
+      SELECT key, version, previous, value FROM quorate_values WHERE namespace = ns AND id = wanted_id LIMIT 1) r
+    ORDER BY octet_length(value)`);
 }
 
-const SERVER = `SELECT n.format, n.generation, n.base, s.epoch, s.counter_before, s.changed, s.recovered,
-      ${IS_HERE} AS is_here, s.started = pg_postmaster_start_time() AS is_running
-    INTO store FROM quorate_namespaces n LEFT JOIN quorate_servers s USING (namespace) WHERE namespace = ns`;
-const IS_RECORDED = '(store.is_here AND store.is_running) IS TRUE';
+const IS_RECORDED = `(${IS_HERE} AND s.started = pg_postmaster_start_time()) IS TRUE`;
 const VERSION_BEFORE = '(SELECT coalesce(max(version), 0) FROM quorate_batches WHERE namespace = ns)';
+const FROM_STORE = 'FROM quorate_namespaces n LEFT JOIN quorate_servers s USING (namespace) WHERE namespace = ns';
+
+const SERVER = `SELECT n.format, n.base, s.epoch, s.recovered, ${IS_HERE} AS is_here, ${IS_RECORDED} AS is_recorded,
+      (SELECT version FROM quorate_batches
+        WHERE namespace = ns AND writer = writer_id AND lap = (number - 1) / ${BATCHES_PER_LAP}) AS last_batch,
+      (SELECT version FROM quorate_deletions WHERE namespace = ns ORDER BY version DESC LIMIT 1) AS last_deletion
+    INTO store ${FROM_STORE}`;
 
 /** Begins a new epoch. Until that has committed, every write on the new server comes here and waits. */
 const RECORD_CHANGE = `PERFORM FROM quorate_namespaces WHERE namespace = ns FOR UPDATE;
     ${SERVER};
-    IF NOT ${IS_RECORDED} THEN
+    IF NOT store.is_recorded THEN
       top := ${NEXT_VERSION};
       store.epoch := greatest(store.base + top, ${VERSION_BEFORE}, clock + ${CLOCK_SKEW});
       store.base := store.epoch - top;
@@ -102,10 +107,8 @@ const RECORD_CHANGE = `PERFORM FROM quorate_namespaces WHERE namespace = ns FOR 
  * Rule 5. `version_min` is above the writer's last batch and the last deletion, each of which takes one lookup. Only a
  * writer without a last batch visits all batches. The second test excludes a base that another batch has just raised.
  */
-const CHECK_SEQUENCE = `version_min := 1 + greatest(
-    coalesce((SELECT version FROM quorate_batches
-      WHERE namespace = ns AND writer = writer_id AND lap = (number - 1) / ${BATCHES_PER_LAP}), ${VERSION_BEFORE}),
-    (SELECT version FROM quorate_deletions WHERE namespace = ns ORDER BY version DESC LIMIT 1));
+const CHECK_SEQUENCE = `IF store.last_batch IS NULL THEN store.last_batch := ${VERSION_BEFORE}; END IF;
+  version_min := 1 + greatest(store.last_batch, store.last_deletion);
   IF base_version + ${NEXT_VERSION} < version_min THEN
     SELECT base INTO base_version FROM quorate_namespaces WHERE namespace = ns FOR UPDATE;
     top := ${NEXT_VERSION};
@@ -116,48 +119,49 @@ const CHECK_SEQUENCE = `version_min := 1 + greatest(
   END IF;`;
 
 // The column `previous` carries the condition of a write into the ON CONFLICT clause. The first test of a version
-// keeps a swap from inserting a row that was purged.
-const APPLY_WRITES = `WITH writes AS MATERIALIZED (
-      SELECT place, decode(i, 'base64') AS id, k, v, expected
-      FROM unnest(string_to_array(id_list, ','), string_to_array(key_list, ','), string_to_array(value_list, ',', '-'), conditions)
-        WITH ORDINALITY AS w (i, k, v, expected, place)
-    ), written AS (
-      INSERT INTO quorate_values AS r
-      SELECT ns, id, greatest(base_version + ${NEXT_VERSION}, version_min), expected, decode(k, 'base64'), decode(v, 'base64')
-      FROM writes w
+// keeps a swap from inserting a row that was purged. The rows are written, and so returned, in the order of `ids`.
+const APPLY_WRITES = `versions := array_fill(0::bigint, ARRAY[cardinality(ids)]);
+    replaced := versions;
+    FOR changed IN INSERT INTO quorate_values AS r (namespace, id, version, previous, key, value, due)
+      SELECT ns, w.id, greatest(base_version + ${NEXT_VERSION}, version_min), expected, k, v, d
+      FROM (SELECT unnest(ids), unnest(keys), unnest(contents), unnest(conditions), unnest(dues)) w (id, k, v, expected, d)
       WHERE expected <= 0 OR expected = (SELECT version FROM quorate_values WHERE namespace = ns AND id = w.id)
-      ON CONFLICT (namespace, id) DO UPDATE SET value = excluded.value,
+      ON CONFLICT (namespace, id) DO UPDATE SET value = excluded.value, due = excluded.due,
         version = greatest(base_version + ${NEXT_VERSION}, version_min, r.version + 1),
         previous = CASE WHEN r.value IS NULL THEN 0 ELSE r.version END
       WHERE CASE WHEN excluded.previous > 0 THEN r.version = excluded.previous
         ELSE r.value IS NULL OR (excluded.previous < 0 AND get_byte(substring(r.value FOR 1), 0) < -excluded.previous) END
       RETURNING id, version, previous, value IS NULL AS is_deleted
-    )
-    SELECT string_agg(coalesce(version, 0)::text, ',' ORDER BY place) || ';' ||
-        string_agg(greatest(previous, 0)::text, ',' ORDER BY place),
-      array_agg(id) FILTER (WHERE is_deleted), max(version)
-    INTO result, deleted, highest FROM writes LEFT JOIN written USING (id)`;
+    LOOP
+      WHILE ids[place] <> changed.id LOOP place := place + 1; END LOOP;
+      versions[place] := changed.version;
+      replaced[place] := greatest(changed.previous, 0);
+      highest := greatest(highest, changed.version);
+      IF changed.is_deleted THEN deleted := deleted || changed.id; END IF;
+    END LOOP;
+    result := array_to_string(versions, ',') || ';' || array_to_string(replaced, ',')`;
 
 // A delayed first batch must not give a writer in a later lap a second row, which its delayed second batch would
 // follow. A reset may raise the base while a batch runs, and other batches may then have given its registers higher
-// versions.
+// versions. It returns the outcome of a batch with writes.
 const WRITE = define(
   'write',
-  'writer_id text, number bigint, known_epoch bigint, skipped integer, id_list text, key_list text, value_list text, conditions bigint[]',
-  "store record; base_version bigint; version_min bigint; highest bigint; top bigint; result text := ';'; deleted bytea[];",
+  'writer_id text, number bigint, known_epoch bigint, skipped integer, ids bytea[], keys bytea[], contents bytea[], conditions bigint[], dues bigint[]',
+  `store record; base_version bigint; version_min bigint; highest bigint; top bigint; result text := ';'; deleted bytea[];
+  changed record; place integer := 1; versions bigint[]; replaced bigint[];`,
   `
   IF current_setting('synchronous_commit') IN ('off', 'local') THEN
     setting := set_config('synchronous_commit', 'on', true);
   END IF;
   ${SERVER};
   IF store.format IS DISTINCT FROM ${SUFFIX.slice(1)} THEN RETURN NULL; END IF;
-  IF NOT ${IS_RECORDED} THEN
+  IF NOT store.is_recorded THEN
     ${RECORD_CHANGE}
   END IF;
   base_version := store.base;
   ${CHECK_SEQUENCE}
   IF skipped > 0 THEN PERFORM ${NEXT_VERSION} FROM generate_series(1, skipped); END IF;
-  IF id_list <> '' AND store.epoch = known_epoch THEN
+  IF ids IS NOT NULL AND store.epoch = known_epoch THEN
     ${APPLY_WRITES};
   END IF;
   top := greatest(base_version + ${NEXT_VERSION}, version_min, highest + 1);
@@ -172,28 +176,36 @@ const WRITE = define(
     UPDATE quorate_batches SET lap = number / ${BATCHES_PER_LAP}, batch = number, version = top, written = clock, outcome = result
     WHERE namespace = ns AND writer = writer_id AND lap = (number - 1) / ${BATCHES_PER_LAP} AND batch = number - 1;
   END IF;
-  IF id_list <> '' AND (NOT FOUND OR ${CLOCK} > clock + ${RETENTION / 2}
+  IF ids IS NOT NULL AND (NOT FOUND OR ${CLOCK} > clock + ${RETENTION / 2}
       OR base_version <> (SELECT base FROM quorate_namespaces WHERE namespace = ns)) THEN
     RAISE 'quorate has rolled back a batch that came too late' USING ERRCODE = 'serialization_failure';
   END IF;
-  RETURN NULL;`,
+  RETURN CASE WHEN ids IS NOT NULL THEN result END;`,
 );
 
-/** Runs after the commit. The range of prefixes begins with the space of the lowest id. */
+/**
+ * Runs after the commit. `result` is that of `write`. The range of prefixes begins with the space of the lowest id. Most
+ * batches have no rejected write, and no follower in that range.
+ */
 const OUTCOME = define(
   'outcome',
-  'writer_id text, number bigint, id_list text, notifier text',
-  "result text; changed bytea[]; rejected bytea[]; hint record; conflicts text := '';",
+  'writer_id text, number bigint, result text, ids bytea[], notifier text',
+  `versions text[]; changed bytea[]; rejected bytea[]; hint record; ${LINES}`,
   `
+  IF '0' <> ALL (string_to_array(split_part(result, ';', 1), ',')) AND NOT EXISTS (
+      SELECT FROM quorate_follows WHERE namespace = ns AND is_key IN (true, false) AND follower <> notifier
+        AND prefix BETWEEN substring(ids[1] FOR 8) AND ids[cardinality(ids)]) THEN
+    RETURN result || ';';
+  END IF;
   SELECT outcome INTO result FROM quorate_batches
   WHERE namespace = ns AND writer = writer_id AND lap = number / ${BATCHES_PER_LAP} AND batch = number;
   IF NOT FOUND THEN RETURN NULL; END IF;
-  SELECT array_agg(decode(i, 'base64')) FILTER (WHERE v <> '0'),
-    array_agg(decode(i, 'base64')) FILTER (WHERE coalesce(v, '0') = '0')
-  INTO changed, rejected
-  FROM unnest(string_to_array(id_list, ','), string_to_array(split_part(result, ';', 1), ',')) AS w (i, v);
-  IF notifier <> '' AND changed IS NOT NULL THEN
-    FOR hint IN SELECT follower, array_agg(DISTINCT id) AS ids FROM (
+  versions := string_to_array(split_part(result, ';', 1), ',');
+  FOR place IN 1 .. coalesce(cardinality(ids), 0) LOOP
+    IF versions[place] <> '0' THEN changed := changed || ids[place]; ELSE rejected := rejected || ids[place]; END IF;
+  END LOOP;
+  IF notifier IS NOT NULL AND changed IS NOT NULL THEN
+    FOR hint IN SELECT follower, array_agg(DISTINCT id) AS matches FROM (
       SELECT follower, prefix AS id FROM quorate_follows WHERE namespace = ns AND is_key AND prefix = ANY (changed)
       UNION ALL
       SELECT follower, id FROM quorate_follows, unnest(changed) id
@@ -201,68 +213,51 @@ const OUTCOME = define(
         AND substring(id FOR length(prefix)) = prefix
     ) matched WHERE follower <> notifier GROUP BY follower LOOP
       ${NO_SYNC};
-      INSERT INTO quorate_hints VALUES (hint.follower, clock, hint.ids);
+      INSERT INTO quorate_hints VALUES (hint.follower, clock, hint.matches);
       PERFORM pg_notify('${CHANNEL}' || hint.follower, '');
     END LOOP;
   END IF;
-  IF rejected IS NOT NULL THEN conflicts := ${rowsOf('rejected')}; END IF;
-  RETURN result || ';' || conflicts;`,
+  IF rejected IS NOT NULL THEN ${addRowsOf('rejected')} END IF;
+  RETURN result || ';' || ${JOINED};`,
 );
 
-const READ = define('read', 'id_list text', '', `\n  RETURN ${rowsOf(decoded('id_list'))};`);
+const scan = (condition: string, order: string): string =>
+  addLines(`SELECT part, key, version, previous,
+      CASE WHEN octet_length(value) > value_bytes[part] THEN substring(value FOR value_bytes[part]) ELSE value END AS value
+    FROM quorate_values WHERE namespace = ns AND id >= lows[part] AND id < highs[part] AND ${condition}
+    ORDER BY ${order} LIMIT abs(limits[part])`);
 
-const scan = (order: string, limit: string): string => `(
-      SELECT id, key, version, previous, CASE WHEN octet_length(value) > bytes THEN substring(value FOR bytes) ELSE value END AS value
-      FROM quorate_values WHERE namespace = ns AND id >= decode(low, 'base64') AND id < decode(high, 'base64') AND value IS NOT NULL
-      ORDER BY ${order} LIMIT greatest(${limit}, 0))`;
-/** A negative limit asks for the last rows of a range. The opposite scan has the limit 0, and never starts. */
-const PAGE_ROWS = `SELECT part, most, r.* FROM unnest(string_to_array(from_list, ','), string_to_array(to_list, ','), limits, value_bytes)
-        WITH ORDINALITY AS p (low, high, most, bytes, part), LATERAL (${scan('id', 'most')} UNION ALL ${scan('id DESC', '-most')}) r`;
+/** A negative limit asks for the last rows of a range. */
 const PAGES = define(
   'pages',
-  'from_list text, to_list text, limits integer[], value_bytes integer[]',
-  '',
-  `\n  RETURN ${formatted(PAGE_ROWS, 'part, CASE WHEN most > 0 THEN id END, id DESC')};`,
-);
-
-const STATE = define(
-  'state',
-  'writer_ids text[], laps bigint[]',
-  'store record; batches text;',
+  'lows bytea[], highs bytea[], limits integer[], value_bytes integer[], due_by bigint[]',
+  LINES,
   `
-  SELECT string_agg(coalesce((SELECT batch FROM quorate_batches WHERE namespace = ns AND writer = w.id AND lap >= w.first), 0)::text,
-    ',' ORDER BY place) INTO batches FROM unnest(writer_ids, laps) WITH ORDINALITY AS w (id, first, place);
-  ${SERVER};
-  IF NOT ${IS_RECORDED} THEN
-    -- A write may record the change at any moment, so the versions are read in the same snapshot as the record.
-    ${SERVER.replace(
-      's.counter_before',
-      `CASE WHEN ${IS_HERE} AND s.started = pg_postmaster_start_time()
-      THEN s.counter_before ELSE ${VERSION_BEFORE} END AS counter_before`,
-    )};
-  END IF;
-  RETURN concat_ws(' ', coalesce(batches, ''), clock, coalesce(store.format, ${SUFFIX.slice(1)}), coalesce(store.generation, 0),
-    coalesce(store.counter_before, 0), CASE WHEN ${IS_RECORDED} THEN
-      concat_ws(' ', store.epoch, clock - store.changed, clock - store.recovered) END);`,
+  FOR part IN 1 .. cardinality(lows) LOOP
+    IF limits[part] < 0 THEN ${scan('value IS NOT NULL', 'id DESC')}
+    ELSIF due_by[part] IS NULL THEN ${scan('value IS NOT NULL', 'id')}
+    ELSE ${scan('due <= due_by[part]', 'id')}
+    END IF;
+  END LOOP;
+  RETURN ${JOINED};`,
 );
 
 /** The row with the empty key shows that the follower is alive. */
 const OWN_ROW = "namespace = ns AND is_key AND prefix = '' AND follower = follower_id";
-const TOPICS = (list: string, areKeys: string): string =>
-  `unnest(string_to_array(${list}, ','), ${areKeys}) AS t (item, is_whole)`;
+const TOPICS = (list: string, areKeys: string): string => `unnest(${list}, ${areKeys}) AS t (item, is_whole)`;
 
 const FOLLOW = define(
   'follow',
-  'follower_id text, is_new boolean, added_list text, added_are_keys boolean[], removed_list text, removed_are_keys boolean[]',
+  'follower_id text, is_new boolean, added_list bytea[], added_are_keys boolean[], removed_list bytea[], removed_are_keys boolean[]',
   '',
   `
   ${NO_SYNC};
   IF is_new THEN INSERT INTO quorate_follows VALUES (ns, true, '', follower_id, clock) ON CONFLICT DO NOTHING; END IF;
   DELETE FROM quorate_follows WHERE ctid = ANY (ARRAY(
     SELECT (SELECT ctid FROM quorate_follows
-      WHERE namespace = ns AND is_key = is_whole AND prefix = decode(item, 'base64') AND follower = follower_id)
+      WHERE namespace = ns AND is_key = is_whole AND prefix = item AND follower = follower_id)
     FROM ${TOPICS('removed_list', 'removed_are_keys')}));
-  INSERT INTO quorate_follows SELECT ns, is_whole, decode(item, 'base64'), follower_id
+  INSERT INTO quorate_follows SELECT ns, is_whole, item, follower_id
   FROM ${TOPICS('added_list', 'added_are_keys')} ON CONFLICT DO NOTHING;
   RETURN NULL;`,
 );
@@ -270,7 +265,7 @@ const FOLLOW = define(
 const HINTS = define(
   'hints',
   'follower_id text, after bigint',
-  "last_seen bigint; taken bigint; changed bytea[]; found_rows text := ''; posted text;",
+  `last_seen bigint; taken bigint; changed bytea[]; posted text; ${LINES}`,
   `
   ${NO_SYNC};
   SELECT seen INTO last_seen FROM quorate_follows WHERE ${OWN_ROW};
@@ -280,20 +275,20 @@ const HINTS = define(
       SELECT ctid FROM quorate_hints WHERE follower = follower_id AND written > after ORDER BY written LIMIT ${HINTED_BATCHES_MAX}))
     RETURNING written, ids, datagrams
   )
-  SELECT count(*), string_agg(datagrams, ',' ORDER BY written), (SELECT array_agg(id) FROM hints, unnest(ids) id)
+  SELECT count(*), string_agg(datagrams, ',' ORDER BY written), (SELECT array_agg(DISTINCT id) FROM hints, unnest(ids) id)
   INTO taken, posted, changed FROM hints;
-  IF changed IS NOT NULL THEN found_rows := ${rowsOf('changed')}; END IF;
-  RETURN concat_ws(';', (last_seen IS NOT NULL)::int, taken, found_rows, posted);`,
+  IF changed IS NOT NULL THEN ${addRowsOf('changed')} END IF;
+  RETURN concat_ws(';', (last_seen IS NOT NULL)::int, taken, ${JOINED}, posted);`,
 );
 
-/** `posts` has one list of datagrams for each id, with semicolons between the lists. */
+/** `posts` has one list of datagrams for each id, in base64 with commas. */
 const POST = define(
   'post',
-  'id_list text, posts text',
+  'ids bytea[], posts text[]',
   'hint record;',
   `
   ${NO_SYNC};
-  FOR hint IN SELECT follower, list FROM unnest(${decoded('id_list')}, string_to_array(posts, ';')) AS p (id, list)
+  FOR hint IN SELECT follower, list FROM unnest(ids, posts) AS p (id, list)
       JOIN quorate_follows ON namespace = ns AND is_key AND prefix = id LOOP
     INSERT INTO quorate_hints VALUES (hint.follower, clock, '{}', hint.list);
     PERFORM pg_notify('${CHANNEL}' || hint.follower, '');
@@ -361,6 +356,29 @@ const RESET = define(
   RETURN NULL;`,
 );
 
-export const FUNCTIONS: string = [WRITE, OUTCOME, READ, PAGES, STATE, FOLLOW, HINTS, POST, LISTEN, PURGE, RESET].join(
-  '',
+const stateWith = (versionBefore: string): string => `SELECT ${IS_RECORDED}, concat_ws(' ', array_to_string(ARRAY(
+        SELECT coalesce((SELECT batch FROM quorate_batches WHERE namespace = ns AND writer = w.id AND lap >= w.first), 0)
+        FROM (SELECT unnest(writer_ids), unnest(laps)) w (id, first)), ','),
+      clock, n.format, n.generation, ${versionBefore}, CASE WHEN ${IS_RECORDED} THEN
+        concat_ws(' ', s.epoch, clock - s.changed, clock - s.recovered) END)
+    INTO is_recorded, state ${FROM_STORE}`;
+
+/**
+ * The reads of an exchange, and the state, which is read last. A write may record a change of the server at any moment,
+ * so the versions before it are read in the same snapshot as the record.
+ */
+const READ = define(
+  'read',
+  'writer_ids text[], laps bigint[], ids bytea[]',
+  `is_recorded boolean; state text; ${LINES}`,
+  `
+  IF ids IS NOT NULL THEN ${addRowsOf('ids')} END IF;
+  ${stateWith('s.counter_before')};
+  IF is_recorded IS NOT TRUE THEN
+    ${stateWith(`CASE WHEN ${IS_RECORDED} THEN s.counter_before ELSE ${VERSION_BEFORE} END`)};
+    IF NOT FOUND THEN state := concat_ws(' ', '', clock, ${SUFFIX.slice(1)}, 0, 0); END IF;
+  END IF;
+  RETURN state || ';' || ${JOINED};`,
 );
+
+export const PARTS: string = [WRITE, OUTCOME, READ, PAGES, FOLLOW, HINTS, POST, LISTEN, PURGE, RESET].join('');

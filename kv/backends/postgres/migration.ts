@@ -3,12 +3,14 @@
  * instance does this itself, because only it can compute the sort keys for the registers of format 1. The old tables
  * and functions stay for the other namespaces.
  */
+import { dueMsOf } from '../buckets/stored-cell.ts';
 import { sortKeyOfRegister } from '../register-order.ts';
+import { rangeOf, selectorOf } from '../registers.ts';
 import type { Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
 import { CLOCK, DATABASE, LOCATION } from './functions.ts';
 import { beginTurn } from './schema.ts';
-import { fromBase64, listOf, quoteName } from './sql.ts';
+import { arrayOf, byteaArray, fromBase64, quoteName } from './sql.ts';
 import { FORMAT, SEQUENCE } from './tables.ts';
 
 /** With the default lease, an instance of an earlier version writes every 3 s. */
@@ -40,6 +42,7 @@ export async function prepareNamespace(query: Query, schema: string, namespace: 
   if (found?.quiet !== 'true') throw postgresError('postgres_former_running', {});
   if (format === 1) await moveRegisters(query, namespace);
   await (format === 2 ? takeOver(query, namespace) : recordServer(query, namespace));
+  await fillDueTimes(query, namespace);
   // An instance of format 1 that was paused finds the counter lower than before, and so trusts no read of the emptied
   // table. A batch of format 2 that has already checked the format finds another base, and is rolled back.
   await query(
@@ -80,17 +83,49 @@ async function moveRegisters(query: Query, namespace: string): Promise<void> {
     );
     const last = rows.at(-1);
     if (last === undefined) break;
-    const ids = listOf(rows.map(({ key }) => sortKeyOfRegister(fromBase64(key))));
-    await query(
-      `WITH moved AS (
+    const ids = byteaArray(rows.map(({ key }) => sortKeyOfRegister(fromBase64(key))));
+    await query({
+      text: `WITH moved AS (
          DELETE FROM quorate_registers WHERE ${own} AND id > decode('${after}', 'base64') AND id <= decode('${last.id}', 'base64')
          RETURNING *
        ), numbered AS (SELECT row_number() OVER (ORDER BY id) AS place, * FROM moved)
-       INSERT INTO quorate_values SELECT namespace, decode(item, 'base64'), version, 0, key, value
-       FROM numbered JOIN unnest(string_to_array(${ids}, ',')) WITH ORDINALITY AS n (item, place) USING (place)
+       INSERT INTO quorate_values SELECT namespace, item, version, 0, key, value
+       FROM numbered JOIN unnest($1::bytea[]) WITH ORDINALITY AS n (item, place) USING (place)
        WHERE value IS NOT NULL`,
-    );
+      values: [ids],
+    });
     after = last.id;
   }
   await query(`DELETE FROM quorate_writers WHERE ${own}`);
+}
+
+/** Earlier formats had no column `due`. The value of a bucket's key that begins with a zero has no lifetime. */
+async function fillDueTimes(query: Query, namespace: string): Promise<void> {
+  const own = `namespace = '${namespace}'`;
+  const { from, to } = rangeOf(selectorOf('$bucket'));
+  for (let after = from; ;) {
+    const rows = await query<{ id: string; key: string; cell: string | null }>({
+      text: `SELECT encode(id, 'base64') AS id, encode(key, 'base64') AS key, encode(cell, 'base64') AS cell FROM (
+         SELECT *, sum(bytes) OVER (ORDER BY id) - bytes AS before FROM (
+           SELECT id, key, CASE WHEN substring(value FOR 1) <> decode('00', 'hex') THEN value END AS cell,
+             octet_length(key) + coalesce(octet_length(value), 0) AS bytes
+           FROM quorate_values WHERE ${own} AND id > $1 AND id < $2 ORDER BY id LIMIT ${MOVED_AT_ONCE}) found) sized
+       WHERE before < ${BYTES_AT_ONCE} ORDER BY sized.id`,
+      values: [after, to].map((id) => Buffer.from(id, 'latin1')),
+    });
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    const dues = rows.map(({ key, cell }) => dueMsOf(fromBase64(key), cell && fromBase64(cell)));
+    await query({
+      text: `UPDATE quorate_values SET due = n.due FROM unnest($1::bytea[], $2::bigint[]) AS n (item, due)
+       WHERE ${own} AND id > $3 AND id <= $4 AND id = item AND n.due IS NOT NULL`,
+      values: [
+        byteaArray(rows.map(({ id }) => fromBase64(id))),
+        arrayOf(dues),
+        Buffer.from(after, 'latin1'),
+        Buffer.from(last.id, 'base64'),
+      ],
+    });
+    after = fromBase64(last.id);
+  }
 }

@@ -8,6 +8,7 @@ import type { KeyRange } from '../../order.ts';
 import { randomId } from '../../random-id.ts';
 import type { Selector } from '../../selector.ts';
 import type { Backend, BackendHost } from '../backend.ts';
+import { dueMsOf } from '../buckets/stored-cell.ts';
 import { ChangeLoop } from '../change-loop.ts';
 import { sortKeyOfRegister } from '../register-order.ts';
 import {
@@ -123,8 +124,8 @@ export class PostgresBackend implements Backend, Session {
 
   async page(range: KeyRange, wanted: number, options: PageOptions = {}): Promise<Page> {
     const [lane, limit] = [this.lanes[0], Math.min(wanted, ROWS_MAX)];
-    const { valueBytes = Infinity, isReverse = false } = options;
-    const request = { range, limit, valueBytes, isReverse };
+    const { valueBytes = Infinity, isReverse = false, dueByMs } = options;
+    const request = { range, limit, valueBytes, isReverse, dueByMs };
     return pageOfRows(await lane.enqueue(lane.requests.pages, request, this.#limitsOf(options)), request);
   }
 
@@ -155,7 +156,11 @@ export class PostgresBackend implements Backend, Session {
 
   async #write(key: RegisterKey, expected: number, bytes: string | null, limits: Limits): Promise<Swapped> {
     const [lane, id] = [this.lanes[limits.isUrgent ? 0 : 1], sortKeyOfRegister(key)];
-    const swapped = await lane.enqueue(lane.requests.writes, { id, key, bytes, expected }, limits);
+    const swapped = await lane.enqueue(
+      lane.requests.writes,
+      { id, key, bytes, expected, dueMs: dueMsOf(key, bytes) },
+      limits,
+    );
     // The database leaves no hints for the writer itself.
     if (swapped?.isWritten === true && !this.#follows.subscriptions.isEmpty) {
       const { version, previous = 0 } = swapped.current;

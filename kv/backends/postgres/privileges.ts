@@ -36,7 +36,7 @@ export function protectTables(names: readonly string[]): string {
 
 /** Applies to the functions of an unused store in the current schema. */
 export function protectFunctions(names: readonly string[]): string {
-  return revokeOthers(`SELECT 'FUNCTION ' || oid::regprocedure AS object, proowner AS owner,
+  return revokeOthers(`SELECT 'ROUTINE ' || oid::regprocedure AS object, proowner AS owner,
         coalesce(proacl, acldefault('f', proowner)) AS acl FROM pg_proc
       WHERE pronamespace = ${HERE}
         AND proname = ANY ('{${names.join()}}')

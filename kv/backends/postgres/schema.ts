@@ -6,8 +6,9 @@ import { hasCode } from '../../../runtime/index.ts';
 import { externalError } from '../buckets/error-messages.ts';
 import type { Query } from './client.ts';
 import { postgresError } from './error-messages.ts';
-import { FUNCTIONS, REVISION } from './functions.ts';
+import { REVISION } from './functions.ts';
 import { PROTECT_SCHEMA, protectFunctions } from './privileges.ts';
+import { FUNCTIONS } from './procedure.ts';
 import type { PostgresSettings } from './settings.ts';
 import { quoteName, quoteText } from './sql.ts';
 import { FORMAT, POSTGRES_SCHEMA, SEQUENCE, TABLES } from './tables.ts';
@@ -21,7 +22,7 @@ const NAMESPACE_LOCK = 0x71756f72;
 const NO_PRIVILEGE = '42501';
 /** The tables of format 1, which a migration empties. */
 export const FORMER_TABLES: readonly string[] = ['quorate_registers', 'quorate_writers'];
-const FUNCTION_NAMES: readonly string[] = FUNCTIONS.match(/(?<=^CREATE OR REPLACE FUNCTION )\w+/gm) ?? [];
+const FUNCTION_NAMES: readonly string[] = FUNCTIONS.match(/(?<=^CREATE OR REPLACE (?:FUNCTION|PROCEDURE) )\w+/gm) ?? [];
 
 /** A schema that has quorate's tables. */
 interface Found {
@@ -100,7 +101,7 @@ function renderGrants(schema: string, role: string, formerTables: readonly strin
     `USAGE ON SCHEMA ${quoteName(schema)}`,
     `SELECT, INSERT, UPDATE, DELETE ON ${qualified([...TABLES, ...formerTables])}`,
     `USAGE ON SEQUENCE ${qualified([SEQUENCE])}`,
-    `EXECUTE ON FUNCTION ${qualified(FUNCTION_NAMES)}`,
+    `EXECUTE ON ROUTINE ${qualified(FUNCTION_NAMES)}`,
   ];
   return privileges.map((privilege) => `GRANT ${privilege} TO ${quoteName(role)};`).join('\n');
 }
@@ -119,7 +120,7 @@ async function findTables(query: Query): Promise<Found[]> {
        FROM pg_class WHERE relkind IN ('r', 'S') AND relname = ANY ('{${[...TABLES, SEQUENCE, ...FORMER_TABLES].join()}}')
        UNION ALL
        SELECT pronamespace, proname, false,
-         coalesce(substring(prosrc FROM 'revision constant integer := ([0-9]+)')::integer, 0), has_function_privilege(oid, 'EXECUTE')
+         coalesce(substring(prosrc FROM '-- revision ([0-9]+)')::integer, 0), has_function_privilege(oid, 'EXECUTE')
        FROM pg_proc WHERE proname = ANY ('{${FUNCTION_NAMES.join()}}')
      ) objects USING (oid)
      GROUP BY nspname HAVING bool_or(is_table) ORDER BY array_position(current_schemas(false), nspname), nspname`,

@@ -1,30 +1,26 @@
 /**
- * An exchange (exchange.ts) as one message of the simple query protocol, which calls the functions of functions.ts. It
- * leaves no state in the session, so it works through a pooler in transaction mode. The server starts only when it has
- * the whole message, and commits before it sends anything large, so an instance that freezes keeps no register locked.
- *
- * That protocol has no parameters. Except for the schema, the literals are numbers, base64 and checked names.
+ * Turns an exchange into one statement, and its result into a reply. Keys and values are binary parameters,
+ * which the server does not write to its log when a statement fails.
  */
 import { VALUE_BYTES_MAX } from '../../key.ts';
-import type { Topic } from '../subscriptions.ts';
+import type { Statement } from './client.ts';
 import { postgresError } from './error-messages.ts';
 import { HINTED_BATCHES_MAX } from './exchange.ts';
-import type { Batch, Exchange, Hints, Outcome, PageRequest, Reply, Row, StoreState } from './exchange.ts';
+import type { Batch, Exchange, Hints, Outcome, Reply, Row, StoreState } from './exchange.ts';
 import { BATCHES_PER_LAP, SUFFIX } from './functions.ts';
+import { PARAMETERS, RESULTS } from './procedure.ts';
 import { FORMAT } from './tables.ts';
 
-/** Renders a call of a function. The arguments are SQL. */
-export type Call = (name: string, ...args: readonly (string | number | boolean)[]) => string;
+type Arguments = { -readonly [Name in keyof typeof PARAMETERS]?: Buffer | string | number | boolean | null };
 
-/** The row of the last SELECT. Every column is text, so that the application's type parsers do not apply. */
-export interface ResultRow {
-  readonly outcome?: string | null;
-  readonly purged?: string;
-  readonly rows?: string;
-  readonly pages?: string;
-  readonly hints?: string;
-  readonly state: string;
-}
+export type ResultRow = Readonly<Partial<Record<(typeof RESULTS)[number], string | null>>>;
+
+type Names = readonly (keyof Arguments)[];
+
+const ALL_NAMES = Object.keys(PARAMETERS) as Names;
+const READ_NAMES: Names = ['home', 'ns', 'writer_ids', 'laps', 'reads'];
+const PAGE_NAMES: Names = [...READ_NAMES, 'lows', 'highs', 'limits', 'value_bytes', 'due_by'];
+const BYTEA = 17;
 
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 export const quoteText = (text: string): string => `E'${text.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;
@@ -32,104 +28,112 @@ export const quoteText = (text: string): string => `E'${text.replaceAll('\\', '\
 export const toBase64 = (bytes: string): string => Buffer.from(bytes, 'latin1').toString('base64');
 export const fromBase64 = (text: string): string => Buffer.from(text, 'base64').toString('latin1');
 
-export function listOf(all: readonly (string | null)[]): string {
-  return `'${all.map((bytes) => (bytes === null ? '-' : toBase64(bytes))).join()}'`;
+/** A `bytea[]` in the binary format of Postgres: a header, and each element after its length. */
+export function byteaArray(all: readonly (string | null)[]): Buffer {
+  const header = [1, all.includes(null) ? 1 : 0, BYTEA, all.length, 1];
+  const buffer = Buffer.allocUnsafe(all.reduce((size, bytes) => size + 4 + (bytes?.length ?? 0), 4 * header.length));
+  let at = 0;
+  for (const field of header) at = buffer.writeInt32BE(field, at);
+  for (const bytes of all) {
+    at = buffer.writeInt32BE(bytes?.length ?? -1, at);
+    if (bytes !== null) at += buffer.write(bytes, at, 'latin1');
+  }
+  return buffer;
 }
 
-const arrayOf = (all: readonly (string | number | boolean)[]): string => `'{${all.join()}}'`;
-/** As text, a number has the same type in every call, however large it is. */
-const big = (number: number): string => `'${number}'`;
+/** The elements must need no quotes. */
+export const arrayOf = (all: readonly (string | number | boolean | undefined)[]): string =>
+  `{${all.map((item) => item ?? 'NULL').join()}}`;
 
-export function callsIn(schema: string, namespace: string): Call {
+/** An exchange that only reads needs no procedure, and so can be part of a snapshot. */
+export function statementsIn(schema: string, namespace: string): (exchange: Exchange) => Statement {
+  const nameOf = (routine: string): string => `${quoteName(schema)}.quorate_${routine}${SUFFIX}`;
+  const read = `${nameOf('read')}($1, $2, $3, $4, $5) AS read`;
+  const all = [...ALL_NAMES.map((_, i) => `$${i + 1}`), ...RESULTS.map(() => 'NULL')];
+  const forms = {
+    read: [`SELECT ${read}`, READ_NAMES],
+    pages: [`SELECT ${nameOf('pages')}($1, $2, $6, $7, $8, $9, $10) AS pages, ${read}`, PAGE_NAMES],
+    exchange: [`CALL ${nameOf('exchange')}(${all.join()})`, ALL_NAMES],
+  } as const;
+  return (exchange) => {
+    const args = argumentsOf(schema, namespace, exchange);
+    const writes = (args.writer ?? args.is_new ?? args.hints_after ?? args.posts) !== undefined;
+    const name = writes ? 'exchange' : exchange.pages.length > 0 ? 'pages' : 'read';
+    const [text, names] = forms[name];
+    return { name, text, values: names.map((one) => args[one] ?? null) };
+  };
+}
+
+export function renderListen(schema: string, namespace: string, follower: string): string {
   const name = quoteName(schema);
-  const first = `${quoteText(name)},'${namespace}'`;
-  return (part, ...args) => `${name}.quorate_${part}${SUFFIX}(${first},${args.join()})`;
+  return `SELECT ${name}.quorate_listen${SUFFIX}(${quoteText(name)}, '${namespace}', '${follower}')`;
 }
 
-export function renderExchange(call: Call, exchange: Exchange): string {
-  const { follower, reset, batch, follows, hintsAfter } = exchange;
-  const ids = listOf(batch?.writes.map(({ id }) => id) ?? []);
-  const select = `SELECT ${columnsOf(call, exchange, ids).join()}`;
-  if (batch === null && follows === null && hintsAfter === null) return select;
-  const transactions = [select];
+export function argumentsOf(schema: string, ns: string, exchange: Exchange): Arguments {
+  const { follower, writers, reset, batch, follows, reads, pages, hintsAfter, posts = [] } = exchange;
+  const args: Arguments = {
+    home: quoteName(schema),
+    ns,
+    follower,
+    writer_ids: arrayOf(writers.map(({ id }) => id)),
+    laps: arrayOf(writers.map(({ batch: number }) => Math.floor(number / BATCHES_PER_LAP))),
+    known_generation: reset && reset.generation,
+    version_min: reset && reset.versionMin,
+    hints_after: hintsAfter,
+    reads: reads.length === 0 ? null : byteaArray([...new Set(reads)]),
+  };
+  if (batch !== null) addBatch(args, batch, follower);
   if (follows !== null) {
-    const { isNew, added, removed } = follows;
-    transactions.unshift(`SELECT ${call('follow', `'${follower}'`, isNew, ...topicsOf(added), ...topicsOf(removed))}`);
+    args.is_new = follows.isNew;
+    for (const list of ['added', 'removed'] as const) {
+      args[list] = byteaArray(follows[list].map(({ prefix }) => prefix));
+      args[`${list}_are_keys`] = arrayOf(follows[list].map(({ isKey }) => isKey));
+    }
   }
-  if (batch !== null) {
-    const first = reset === null ? '' : `SELECT ${call('reset', big(reset.generation), big(reset.versionMin))};`;
-    transactions.unshift(`${first}SELECT ${renderWrite(call, batch, ids)}`);
+  if (pages.length > 0) {
+    args.lows = byteaArray(pages.map(({ range }) => range.from));
+    args.highs = byteaArray(pages.map(({ range }) => range.to));
+    args.limits = arrayOf(pages.map(({ limit, isReverse }) => (isReverse ? -limit : limit)));
+    args.value_bytes = arrayOf(pages.map(({ valueBytes }) => Math.min(valueBytes, 2 * VALUE_BYTES_MAX)));
+    args.due_by = arrayOf(pages.map(({ dueByMs }) => dueByMs));
   }
-  // A write must see the rows that it has waited for, whatever isolation level is the default.
-  return `BEGIN ISOLATION LEVEL READ COMMITTED;${transactions.join(';COMMIT AND CHAIN;')};COMMIT`;
-}
-
-function renderWrite(call: Call, { writer, writes, isResolution, epoch, skipped }: Batch, ids: string): string {
-  const applied = isResolution ? [] : writes;
-  return call(
-    'write',
-    `'${writer.id}'`,
-    big(writer.batch),
-    big(epoch),
-    big(skipped),
-    isResolution ? "''" : ids,
-    listOf(applied.map(({ key }) => key)),
-    listOf(applied.map(({ bytes }) => bytes)),
-    arrayOf(applied.map(({ expected }) => expected)),
-  );
-}
-
-function topicsOf(topics: readonly Topic[]): string[] {
-  return [listOf(topics.map(({ prefix }) => prefix)), arrayOf(topics.map(({ isKey }) => isKey))];
-}
-
-function columnsOf(
-  call: Call,
-  { follower, writers, batch, reads, pages, hintsAfter, posts = [] }: Exchange,
-  ids: string,
-): string[] {
-  const columns: string[] = [];
-  if (batch !== null) {
-    const { writer, notifies, purgeAfter } = batch;
-    columns.push(
-      `${call('outcome', `'${writer.id}'`, big(writer.batch), ids, `'${notifies ? follower : ''}'`)} outcome`,
-    );
-    if (purgeAfter !== null) columns.push(`${call('purge', big(purgeAfter))} purged`);
-  }
-  if (reads.length > 0) columns.push(`${call('read', listOf(reads))} AS rows`);
-  if (pages.length > 0) columns.push(`${renderPages(call, pages)} pages`);
-  if (hintsAfter !== null) columns.push(`${call('hints', `'${follower}'`, big(hintsAfter))} hints`);
   if (posts.length > 0) {
-    const lists = posts.map(({ datagrams }) => datagrams.map(toBase64).join());
-    columns.push(`${call('post', listOf(posts.map(({ to }) => to)), `'${lists.join(';')}'`)} posted`);
+    args.recipients = byteaArray(posts.map(({ to }) => to));
+    args.posts = arrayOf(posts.map(({ datagrams }) => `"${datagrams.map(toBase64).join()}"`));
   }
-  const laps = writers.map(({ batch: number }) => Math.floor(number / BATCHES_PER_LAP));
-  return [...columns, `${call('state', arrayOf(writers.map(({ id }) => id)), arrayOf(laps))} state`];
+  return args;
 }
 
-function renderPages(call: Call, pages: readonly PageRequest[]): string {
-  return call(
-    'pages',
-    // A list of one empty string would be an empty list, and no sort key is as low as a zero byte.
-    listOf(pages.map(({ range }) => range.from || '\0')),
-    listOf(pages.map(({ range }) => range.to)),
-    arrayOf(pages.map(({ limit, isReverse }) => (isReverse ? -limit : limit))),
-    arrayOf(pages.map(({ valueBytes }) => Math.min(valueBytes, 2 * VALUE_BYTES_MAX))),
-  );
+function addBatch(args: Arguments, batch: Batch, follower: string): void {
+  const { writer, writes } = batch;
+  args.writer = writer.id;
+  args.number = writer.batch;
+  args.epoch = batch.epoch;
+  args.skipped = batch.skipped;
+  args.notifier = batch.notifies ? follower : null;
+  args.purge_after = batch.purgeAfter;
+  if (writes.length === 0) return;
+  args.ids = byteaArray(writes.map(({ id }) => id));
+  if (batch.isResolution) return;
+  args.keys = byteaArray(writes.map(({ key }) => key));
+  args.contents = byteaArray(writes.map(({ bytes }) => bytes));
+  args.conditions = arrayOf(writes.map(({ expected }) => expected));
+  args.dues = arrayOf(writes.map(({ dueMs }) => dueMs));
 }
 
 /** A standby never gets this far, because it cannot read the unlogged tables. @throws `backend_unavailable` */
-export function parseReply(exchange: Exchange, { outcome, purged, rows, pages, hints, state }: ResultRow): Reply {
+export function parseReply(exchange: Exchange, { outcome, purged, pages, hints, read }: ResultRow): Reply {
   const [after, hasMore] = purged?.split(' ') ?? [];
+  const [state, rows] = (read as string).split(';');
   const paged = exchange.pages.map((): Row[] => []);
   parseRows(pages, (part) => paged[part - 1] as Row[]);
   return {
-    state: parseState(state),
+    state: parseState(state as string),
     outcome: outcome == null ? null : parseOutcome(outcome),
     purged: after === undefined ? null : { after: Number(after), hasMore: hasMore === '1' },
     rows: rowsIn(rows),
     pages: paged,
-    hints: hints === undefined ? null : parseHints(hints),
+    hints: hints == null ? null : parseHints(hints),
   };
 }
 
@@ -161,13 +165,13 @@ function parseHints(text: string): Hints {
   };
 }
 
-function rowsIn(text: string | undefined): Row[] {
+function rowsIn(text: string | null | undefined): Row[] {
   const rows: Row[] = [];
   parseRows(text, () => rows);
   return rows;
 }
 
-function parseRows(text: string | undefined, listFor: (part: number) => Row[]): void {
+function parseRows(text: string | null | undefined, listFor: (part: number) => Row[]): void {
   for (const line of text ? text.split(',') : []) {
     const [part, key = '', version, previous, value = ''] = line.split(' ');
     listFor(Number(part)).push({

@@ -2,8 +2,8 @@
  * The tables, and their formats. Each namespace has its own format, so applications that share the tables are upgraded
  * one at a time (migration.ts).
  */
-import { FUNCTIONS } from './functions.ts';
 import { protectTables } from './privileges.ts';
+import { FUNCTIONS } from './procedure.ts';
 
 /** Version 0.1.0 wrote format 1. Version 0.2.0 wrote format 2, which has the same tables but other actor registers. */
 export const FORMAT = 3;
@@ -28,7 +28,8 @@ const CHURNS = 'autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_thresho
 // - quorate_servers: It is unlogged, so its rows survive a clean restart, but are missing after a crash, on a promoted
 //   standby and in a base backup. A restored dump has the rows, in another `location`. In those cases writes may have
 //   been lost, which is called a recovery.
-// - quorate_values: The registers, by sort key. No index has a column that changes, so updates stay in their page.
+// - quorate_values: The registers, by sort key. `due` is when a bucket's sweep must look at the row. It is the only
+//   column of an index that changes, and it does so rarely, so most updates stay in their page.
 // - quorate_batches: The outcome of each writer's last batch. `lap` changes every few hundred batches, so that a lookup
 //   does not visit all the old versions of the row that a long snapshot keeps.
 // - quorate_deletions: The tombstones that each batch has left, which saves an index on them.
@@ -73,6 +74,8 @@ CREATE TABLE IF NOT EXISTS quorate_values (
   value bytea,
   PRIMARY KEY (namespace, id)
 ) WITH (fillfactor = 70, ${CHURNS});
+ALTER TABLE quorate_values ADD COLUMN IF NOT EXISTS due bigint;
+CREATE INDEX IF NOT EXISTS quorate_values_due ON quorate_values (namespace, id, due) WHERE due IS NOT NULL;
 CREATE TABLE IF NOT EXISTS quorate_batches (
   namespace text COLLATE "C",
   writer text COLLATE "C",

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import pg from 'pg';
+import type { Statement } from '../../../kv/backends/postgres/client.ts';
 import { RETENTION, WRITER_RETENTION } from '../../../kv/backends/postgres/exchange.ts';
 import type { Exchange, Reply, Row, Write } from '../../../kv/backends/postgres/exchange.ts';
 import { prepareNamespace } from '../../../kv/backends/postgres/migration.ts';
-import { callsIn, parseReply, renderExchange, type ResultRow } from '../../../kv/backends/postgres/sql.ts';
+import { argumentsOf, parseReply, statementsIn, type ResultRow } from '../../../kv/backends/postgres/sql.ts';
 import { POSTGRES_SCHEMA } from '../../../kv/backends/postgres/tables.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import { PostgresServer, skipWithoutPostgres } from '../../kit/postgres.ts';
@@ -19,7 +20,6 @@ const IDS = ['a', 'a\0', 'ab', 'a\xff', 'b', "b'%"].map((name) => SPACE + name);
 const TOPICS = [...IDS.map((prefix) => ({ prefix, isKey: true })), { prefix: `${SPACE}a`, isKey: false }];
 /** The versions start so far ahead that neither clock matters. */
 const START = 2 ** 52;
-const END_OF_BATCH = 'COMMIT AND CHAIN;';
 
 /** Runs until the work ends or has to wait for a lock. */
 function advance<T>(steps: Steps<T>): T | 'waits' | 'rolled back' {
@@ -47,6 +47,9 @@ function comparable({ state, outcome, rows, hints, ...rest }: Reply): Reply {
   };
 }
 
+/** What `write` has returned for each exchange. */
+const results = new WeakMap<Exchange, string | null>();
+
 /** One session, both on the real server and in the model. */
 class Session {
   readonly #client: pg.Client;
@@ -56,17 +59,16 @@ class Session {
     this.#client = client;
   }
 
-  readonly query = async <R>(sql: string): Promise<R[]> => {
+  readonly query = async <R>(sql: Statement | string): Promise<R[]> => {
     const results = [await this.#client.query(sql)].flat();
-    return (results.findLast(({ command }) => command === 'SELECT')?.rows ?? []) as R[];
+    return (results.findLast(({ command }) => command === 'SELECT' || command === 'CALL')?.rows ?? []) as R[];
   };
 
   /** Sends the batch of an exchange. `commit` must be called when the batch no longer waits for a lock. */
   begin(tables: Tables, exchange: Exchange): { waits: boolean; sent: Promise<unknown>; commit(): Promise<boolean> } {
-    const sql = renderExchange(callsIn('public', 'test'), exchange);
     const steps = tables.write(this.#tx, exchange);
     const first = advance(steps);
-    const sent = this.query(sql.slice(0, sql.indexOf(END_OF_BATCH))).then(
+    const sent = this.#write(exchange).then(
       () => undefined,
       (error: pg.DatabaseError) => (error.code === '40001' ? 'rolled back' : error),
     );
@@ -81,12 +83,33 @@ class Session {
     return { waits: first === 'waits', sent, commit };
   }
 
+  /** Does what the procedure does before its first commit. */
+  async #write(exchange: Exchange): Promise<void> {
+    const args = argumentsOf('public', 'test', exchange);
+    const { writer, number, epoch, skipped, ids, keys, contents, conditions, dues } = args;
+    await this.query('BEGIN');
+    if (exchange.reset !== null) await this.#call('reset', args.known_generation, args.version_min);
+    const values = [writer, number, epoch, skipped, keys && ids, keys, contents, conditions, dues];
+    results.set(exchange, await this.#call('write', ...values));
+  }
+
+  async #call(name: string, ...values: unknown[]): Promise<string | null> {
+    const text = `SELECT quorate_${name}_3('public', 'test', ${values.map((_, i) => `$${i + 1}`).join()}) AS result`;
+    return (await this.query<{ result: string | null }>({ text, values }))[0]?.result ?? null;
+  }
+
   /** Compares the rest of an exchange whose batch has committed. */
   async finish(tables: Tables, exchange: Exchange): Promise<Reply> {
-    const sql = renderExchange(callsIn('public', 'test'), exchange);
-    const [row] = await this.query<ResultRow>(`BEGIN;${sql.slice(sql.indexOf(END_OF_BATCH))}`);
+    const args = argumentsOf('public', 'test', exchange);
+    const ask = (parts: Partial<Exchange>) =>
+      this.query<ResultRow>(statementsIn('public', 'test')({ ...exchange, reset: null, batch: null, ...parts }));
+    await ask({ hintsAfter: null });
+    const { writer, number, ids, notifier, purge_after: after } = args;
+    const outcome = await this.#call('outcome', writer, number, results.get(exchange), ids, notifier);
+    const purged = after === null ? null : await this.#call('purge', after);
+    const row = { ...(await ask({ follows: null }))[0], outcome, purged };
     const reply = comparable(advance(tables.read(this.#tx, exchange)) as Reply);
-    assert.deepEqual(comparable(parseReply(exchange, row as ResultRow)), reply, JSON.stringify(exchange));
+    assert.deepEqual(comparable(parseReply(exchange, row)), reply, JSON.stringify(exchange));
     return reply;
   }
 }

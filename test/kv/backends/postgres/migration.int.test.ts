@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import pg from 'pg';
-import { Client, type PgModule, type Query } from '../../../../kv/backends/postgres/client.ts';
+import { Client, type PgModule, type Query, type Statement } from '../../../../kv/backends/postgres/client.ts';
 import { CLOCK } from '../../../../kv/backends/postgres/functions.ts';
 import { prepareNamespace } from '../../../../kv/backends/postgres/migration.ts';
 import { prepareSchema } from '../../../../kv/backends/postgres/schema.ts';
@@ -31,6 +31,11 @@ const COUNTER = 1000 * (Date.now() + 3_600_000);
 const MANY_ROWS = isSoak ? 200_000 : 40_000;
 /** One message with the keys of all those rows would be larger. */
 const MESSAGE_BYTES_MAX = 2 << 20;
+
+const textOf = (sql: Statement | string) => (typeof sql === 'string' ? sql : sql.text);
+const sizeOf = (sql: Statement | string) =>
+  textOf(sql).length +
+  (typeof sql === 'string' ? 0 : sql.values.reduce<number>((sum, one) => sum + (one as Buffer).length, 0));
 
 /** The namespaces `app` and `other` have the same keys. Every tenth row is a tombstone, and some keys are long. */
 function tablesOf(rows: number, otherRows = 20): string {
@@ -85,7 +90,8 @@ describe('tables of format 1', { skip }, () => {
     const sent: string[] = [];
     const killAfter = (count: number) => (query: Query) => {
       sent.length = 0;
-      return <Row>(sql: string) => (sent.push(sql) > count ? Promise.reject(killed) : query<Row>(sql));
+      return <Row>(sql: Statement | string) =>
+        sent.push(textOf(sql)) > count ? Promise.reject(killed) : query<Row>(sql);
     };
     let killsWhileMoving = 0;
     for (let count = 1; ; count++) {
@@ -180,10 +186,10 @@ describe('a migration', { skip }, () => {
     const db = await server.createDatabase(tablesOf(MANY_ROWS));
     const live = await digestOf(db, 'quorate_registers', LIVE);
     let [bytesMax, hasStartedOther] = [0, false];
-    await migrate(db, (query) => async <Row>(sql: string) => {
+    await migrate(db, (query) => async <Row>(sql: Statement | string) => {
       const rows = await query<Row>(sql);
-      bytesMax = Math.max(bytesMax, sql.length, JSON.stringify(rows).length);
-      if (!hasStartedOther && movesRows(sql)) {
+      bytesMax = Math.max(bytesMax, sizeOf(sql), JSON.stringify(rows).length);
+      if (!hasStartedOther && movesRows(textOf(sql))) {
         hasStartedOther = true;
         await query('SET LOCAL idle_in_transaction_session_timeout = 0');
         await (await start(t, db.urlOf(), 'other')).quorate.stop();
@@ -203,7 +209,7 @@ describe('a migration', { skip }, () => {
     const db = await server.createDatabase(`${tablesOf(5)}
       UPDATE quorate_registers SET value = repeat('x', 1 << 20)::bytea WHERE namespace = 'app'`);
     const sent: string[] = [];
-    await migrate(db, (query) => (sql) => (sent.push(sql), query(sql)));
+    await migrate(db, (query) => (sql) => (sent.push(textOf(sql)), query(sql)));
     assert.equal(sent.filter(movesRows).length, 5);
   });
 
