@@ -84,7 +84,8 @@ async function driveStarts(size: Size, threads: number): Promise<Samples> {
 export const startCase: BenchCase = {
   name: 'start',
   about:
-    'a new OS process imports the package, starts a single-node cluster, and stops it; in local mode, the time from the start of the process until its first lock',
+    'a new OS process imports the package, starts a single-node cluster, and stops it; ' +
+    'in local mode, the time from the start of the process until its first lock',
   figures: { import: 'us', ready: 'us', stop: 'us', lock: 'us' },
   variants: [
     { name: 'quorate', run: (size) => driveStarts(size, 1) },

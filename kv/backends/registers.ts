@@ -63,7 +63,9 @@ export interface PageOptions extends BackendOptions {
   readonly valueBytes?: number;
   /** Whether the page has the last registers of the range, in descending key order. */
   readonly isReverse?: boolean;
-  /** A backend may leave out the registers whose `dueMsOf` (buckets/stored-cell.ts) is later than this, or undefined. */
+  /**
+   * A backend may leave out the registers whose `dueMsOf` (buckets/stored-cell.ts) is later than this, or undefined.
+   */
   readonly dueByMs?: number | undefined;
 }
 

@@ -13,7 +13,8 @@ import { isPid, isTagged, isTuple, type Atom, type Env, type Pid } from '../../r
 import { valueBytes } from '../key.ts';
 import { sameBallot } from '../paxos/ballot.ts';
 import { swapChange } from './swap.ts';
-import { touchChange, writeChange, type Change, type Expected } from '../paxos/change.ts';
+import type { Change, Expected } from '../paxos/change.ts';
+import { touchChange, writeChange } from './writes.ts';
 import { asCombined } from './combined.ts';
 import type { Outcome } from '../paxos/decide.ts';
 import { createChange, createPut, createRead, type Operation } from '../paxos/operation.ts';

@@ -154,10 +154,10 @@ function onPrepare(acceptor: Acceptor, m: Prepare, effects: AcceptorEffect[]): v
  * next epoch, or at round 101 with a higher proposer number.
  *
  * A put never changes a fast cell, so two colliding puts may share a round. Otherwise each would get the other refused,
- * and both would have to retry.
+ * and both would have to retry. Only a put offers its fast cell at the round of its Prepare.
  */
 function lowestRound({ acceptedAt, fast, lowWaterBefore }: Entry, m: Prepare): number {
-  return Math.max(lowWaterBefore.round, acceptedAt.round + (fast && m.fast?.once === true ? 0 : 1));
+  return Math.max(lowWaterBefore.round, acceptedAt.round + (fast && m.fast?.created.round === m.ballot.round ? 0 : 1));
 }
 
 function onAccept(acceptor: Acceptor, m: Accept, effects: AcceptorEffect[]): void {

@@ -109,9 +109,9 @@ export function answer(proposer: Proposer, operation: Operation, outcome: Outcom
 }
 
 /**
- * Returns by how many rounds an attempt advances the clock. The fast cell of a change has a round of its own. Each retry
- * skips more rounds (3.15): a proposer that keeps changing the key raises the promised ballot while this Prepare is in
- * flight, so a ballot just above the last known one would always be too low.
+ * Returns by how many rounds an attempt advances the clock. The fast cell of a change has a round of its own. Each
+ * retry skips more rounds (3.15): a proposer that keeps changing the key raises the promised ballot while this Prepare
+ * is in flight, so a ballot just above the last known one would always be too low.
  */
 function roundsOf({ attempts, isKeyNew }: Operation): number {
   return attempts === 1 && !isKeyNew ? 1 : 2 ** Math.min(attempts, ROUND_SKIP_BITS_MAX);
@@ -131,9 +131,9 @@ function takePrepared(proposer: Proposer, key: Key): Prepared | null {
 
 /**
  * A change offers its fast cell at the round before its Prepare, and so treats it like the offer of an earlier attempt
- * (3.10). With one ballot for both: A has X, and B and C take the fast cell. The proposer hears A and B, and applies the
- * change to X. That Accept is lost, another proposer gets the fast cell chosen, and the retry finds its ballot in the
- * history and answers with the result for X.
+ * (3.10). With one ballot for both: A has X, and B and C take the fast cell. The proposer hears A and B, and applies
+ * the change to X. That Accept is lost, another proposer gets the fast cell chosen, and the retry finds its ballot in
+ * the history and answers with the result for X.
  */
 function offerFast(operation: Operation): void {
   const { ballot: b, kind } = operation;

@@ -105,8 +105,8 @@ export function decodeCell({ bytes, version, previous = 0 }: RegisterState): Sto
 }
 
 /**
- * The system time from which a sweep must look at a register: that of a tombstone, an expiry, or 0 if a lifetime can end
- * at any time. It is rounded down, so that most renewals of a TTL leave the index on it as it is.
+ * The system time from which a sweep must look at a register: that of a tombstone, an expiry, or 0 if a lifetime can
+ * end at any time. It is rounded down, so that most renewals of a TTL leave the index on it as it is.
  */
 export function dueMsOf(key: RegisterKey, bytes: string | null): number | undefined {
   if (bytes === null || bytes.charCodeAt(0) === BARE || !key.startsWith(BUCKETS)) return undefined;

@@ -4,7 +4,8 @@
  * share a schema.
  *
  * PL/pgSQL prepares each expression again in every transaction, so the usual exchange runs few of them.
- * Results are text with base64, because `pg` cannot read binary rows. sql.ts encodes the arguments and parses the results.
+ * Results are text with base64, because `pg` cannot read binary rows. sql.ts encodes the arguments and parses the
+ * results.
  */
 import { CLOCK_SKEW, HINTED_BATCHES_MAX, RETENTION, WRITER_RETENTION } from './exchange.ts';
 
@@ -143,7 +144,7 @@ const APPLY_WRITES = `versions := array_fill(0::bigint, ARRAY[cardinality(ids)])
 
 // A delayed first batch must not give a writer in a later lap a second row, which its delayed second batch would
 // follow. A reset may raise the base while a batch runs, and other batches may then have given its registers higher
-// versions. It returns the outcome of a batch with writes.
+// versions. It returns the outcome if it has tried any writes.
 const WRITE = define(
   'write',
   'writer_id text, number bigint, known_epoch bigint, skipped integer, ids bytea[], keys bytea[], contents bytea[], conditions bigint[], dues bigint[]',
@@ -180,12 +181,12 @@ const WRITE = define(
       OR base_version <> (SELECT base FROM quorate_namespaces WHERE namespace = ns)) THEN
     RAISE 'quorate has rolled back a batch that came too late' USING ERRCODE = 'serialization_failure';
   END IF;
-  RETURN CASE WHEN ids IS NOT NULL THEN result END;`,
+  RETURN CASE WHEN versions IS NOT NULL THEN result END;`,
 );
 
 /**
- * Runs after the commit. `result` is that of `write`. The range of prefixes begins with the space of the lowest id. Most
- * batches have no rejected write, and no follower in that range.
+ * Runs after the commit. `result` is that of `write`. The range of prefixes begins with the space of the lowest id.
+ * Most batches have no rejected write, and no follower in that range.
  */
 const OUTCOME = define(
   'outcome',

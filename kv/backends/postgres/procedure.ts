@@ -1,7 +1,8 @@
 /**
- * An exchange (exchange.ts) that writes, as one call of a procedure, which runs the functions of functions.ts and commits between
- * them. It leaves no state in the session, so it works through a pooler in transaction mode. The server starts only
- * when it has all arguments, and commits before it replies, so an instance that freezes keeps nothing locked.
+ * An exchange (exchange.ts) that writes, as one call of a procedure, which runs the functions of functions.ts and
+ * commits between them. It leaves no state in the session, so it works through a pooler in transaction mode. The server
+ * starts only when it has all arguments, and commits before it replies, so an instance that freezes keeps nothing
+ * locked.
  */
 import { PARTS, REVISION_MARK, SUFFIX } from './functions.ts';
 

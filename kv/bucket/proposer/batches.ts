@@ -91,7 +91,8 @@ const PURGE_DELAY_MS = 1000;
 /**
  * Delays the purging of tombstones by one to two seconds, and sends only the last purge of a key. A purge raises the
  * low-water mark, so a write that is still in flight with a lower ballot is refused. Its retry may be unable to tell
- * whether the write had been applied and purged, and then ends in `unknown`. The delay gives such writes time to finish.
+ * whether the write had been applied and purged, and then ends in `unknown`. The delay gives such writes time to
+ * finish.
  */
 export class PurgeDelay {
   readonly #env: Env;

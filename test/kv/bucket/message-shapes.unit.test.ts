@@ -52,7 +52,8 @@ const requests: RegisterRequest[] = [
   { kind: 'prepare', epoch: 3, key: 'plain', ballot: b, fast: null },
   { kind: 'prepare', epoch: 3, key: 'k\u0083m\u0000\u00ff', ballot: b, fast: fresh },
   { kind: 'prepare', epoch: 3, key: 'unbound', ballot: b, fast: { ...fresh, bind: null } },
-  { kind: 'prepare', epoch: 3, key: 'odd', ballot: b, fast: changed },
+  { kind: 'prepare', epoch: 3, key: 'change', ballot: { ...b, round: 42 }, fast: { ...fresh, once: false } },
+  { kind: 'prepare', epoch: 3, key: 'both', ballot: { ...b, round: 42 }, fast: { ...fresh, history: [b, b] } },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: changed, next: { ...b, round: 42 } },
   { kind: 'accept', epoch: 3, key: 'a', ballot: b, cell: fresh, next: null },
   { kind: 'prepare', epoch: 3, key: 'guarded', ballot: b, fast: { ...fresh, fencing } },
@@ -60,6 +61,7 @@ const requests: RegisterRequest[] = [
   { kind: 'read', epoch: 3, key: 'r', ballot: b },
   { kind: 'chosen', epoch: 3, key: 'c', ballot: b, fast: true },
   { kind: 'purge', epoch: 3, key: 'f', ballot: b, lowWater: { epoch: 3, round: 42, proposer: 0 } },
+  { kind: 'purge', epoch: 3, key: 'next', ballot: b, lowWater: { epoch: 3, round: 300, proposer: 0 } },
 ];
 
 const holding = { acceptedAt: older, fast: true, cell: fresh, chosen: true, acceptedEpoch: 0, lowWaterBefore: older };

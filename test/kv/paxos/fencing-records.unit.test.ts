@@ -6,15 +6,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { stepAcceptor, type Acceptor, type AcceptorEffect } from '../../../kv/paxos/acceptor.ts';
 import { ZERO } from '../../../kv/paxos/ballot.ts';
-import {
-  eraseChange,
-  isPurgeable,
-  makeCell,
-  putChange,
-  writeChange,
-  type Change,
-  type Changed,
-} from '../../../kv/paxos/change.ts';
+import { eraseChange, isPurgeable, makeCell, putChange, type Change, type Changed } from '../../../kv/paxos/change.ts';
+import { writeChange } from '../../../kv/bucket/writes.ts';
 import { fenceChange, withFencing } from '../../../kv/paxos/fencing.ts';
 import { observe } from '../../../kv/paxos/lifetimes.ts';
 import { createChange, createCollect, createErase, createPut } from '../../../kv/paxos/operation.ts';

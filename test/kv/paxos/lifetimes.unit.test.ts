@@ -4,7 +4,8 @@ import { describe, it } from 'node:test';
 import { nextConfig } from '../../../kv/membership/config.ts';
 import { createAcceptor, stepAcceptor } from '../../../kv/paxos/acceptor.ts';
 import { sameBallot } from '../../../kv/paxos/ballot.ts';
-import { EMPTY, eraseChange, makeCell, touchChange, type Draft } from '../../../kv/paxos/change.ts';
+import { EMPTY, eraseChange, makeCell, type Draft } from '../../../kv/paxos/change.ts';
+import { touchChange } from '../../../kv/bucket/writes.ts';
 import {
   eraseDelayMs,
   ERASE_RANK_MS,

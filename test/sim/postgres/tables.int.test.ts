@@ -124,7 +124,14 @@ function drawExchange(random: Random, tables: Tables, beside?: Exchange): Exchan
   const drawWrite = (id: string): Write => {
     const version = tables.values.committed.get(id)?.version ?? START;
     const expected = random.pick([version, version, version, version - 1, 0, -1, -2, -3]);
-    return { id, key: `key ${id}`, bytes: random.pick([null, '\0', '\x01\0\xff', '\x02']), expected };
+    const bytes = random.pick([null, '\0', '\x01\0\xff', '\x02']);
+    return {
+      id,
+      key: `key ${id}`,
+      bytes,
+      expected,
+      dueMs: bytes === null ? undefined : random.pick([undefined, 0, 5, 9]),
+    };
   };
   const place = random.below(writers.length);
   const last = batches[place] ?? 0;
@@ -154,6 +161,7 @@ function drawExchange(random: Random, tables: Tables, beside?: Exchange): Exchan
       limit,
       valueBytes: random.pick([0, 1, Infinity]),
       isReverse: random.pick([false, true]),
+      dueByMs: random.pick([undefined, 5]),
     })),
     hintsAfter: random.chance(0.5) ? 0 : null,
   };

@@ -75,6 +75,7 @@ export class Tables {
   readonly #deletions = new Table<Dated & { readonly version: number; readonly ids: readonly string[] }>();
   readonly #hints = new Table<Dated & { readonly follower: string; readonly ids: readonly string[] }>();
   /** Only its own instance changes a follower, so these rows need no locks. */
+  readonly #dues = new WeakMap<StoredRow, number>();
   readonly #followers = new Map<string, { seen: number; readonly topics: Map<string, Topic> }>();
   #sequence = 0;
   #hintCount = 0;
@@ -86,7 +87,7 @@ export class Tables {
     this.#namespaces.committed.set('', { generation: created, base: created - this.#nextValue(), server });
   }
 
-  /** Runs the transactions of sql.ts. If it throws, the caller must roll back. */
+  /** Runs the transactions of procedure.ts. If it throws, the caller must roll back. */
   *exchange(tx: Transaction, exchange: Exchange): Steps<Reply> {
     yield* this.write(tx, exchange);
     yield* tx.commit();
@@ -223,7 +224,7 @@ export class Tables {
     const nextVersion = (): number => Math.max(base + this.#nextValue(), versionMin);
     const snapshot = writes.map(({ id }) => tx.get(this.values, id));
     const rows: (StoredRow | null)[] = writes.map(() => null);
-    for (const [i, { id, key, bytes, expected }] of writes.entries()) {
+    for (const [i, { id, key, bytes, expected, dueMs }] of writes.entries()) {
       if (expected > 0 && expected !== snapshot[i]?.version) continue;
       let row = { key, bytes, version: nextVersion(), previous: Math.max(0, expected) };
       yield 'before-lock';
@@ -234,6 +235,7 @@ export class Tables {
         row.version = Math.max(nextVersion(), current.version + 1);
       }
       tx.set(this.values, id, (rows[i] = row));
+      this.#dues.set(row, dueMs ?? Infinity);
       tx.atEnd((isCommitted) => isCommitted && this.#host.onWritten(row));
     }
     return rows;
@@ -281,9 +283,10 @@ export class Tables {
     return [...new Set(ids)].flatMap((id) => tx.get(this.values, id) ?? []);
   }
 
-  #page({ range, limit, valueBytes, isReverse }: PageRequest): Row[] {
+  #page({ range, limit, valueBytes, isReverse, dueByMs }: PageRequest): Row[] {
     return [...this.values.committed]
       .filter(([id, { bytes }]) => id >= range.from && id < range.to && bytes !== null)
+      .filter(([, row]) => dueByMs === undefined || isReverse || (this.#dues.get(row) ?? Infinity) <= dueByMs)
       .sort(([a], [b]) => (a < b ? -1 : 1) * (isReverse ? -1 : 1))
       .slice(0, limit)
       .map(([, row]) => ({ ...row, bytes: row.bytes?.slice(0, valueBytes) }));
