@@ -203,6 +203,8 @@ test('the simulated tables answer random exchanges as Postgres does', { skip: sk
     const second = b.begin(tables, exchanges[1]);
     await (second.waits ? until(hasWaiter, 'a session that waits for a lock') : second.sent);
     const committed = [!hasFailed && (await first.commit()), await second.commit()];
+    // A writer that has sent another batch has abandoned the reply to this one, and the model has no outcome for it.
+    if (exchanges[0].batch?.writer.id === exchanges[1].batch?.writer.id) results.delete(exchanges[0]);
     for (const exchange of exchanges.filter((_, place) => committed[place])) {
       const { hints, purged } = await a.finish(tables, exchange);
       seen.hints += hints?.rows.length ?? 0;
