@@ -107,7 +107,8 @@ async function runOnce<T>(name: unknown, fn: (hold: Hold) => T | PromiseLike<T>,
     leave();
     timer?.cancel();
     unlisten();
-    finished.abort();
+    // Without a reason, `abort` would create an error, which costs more than a read.
+    finished.abort(NOT_STARTED);
   }
 }
 
