@@ -45,6 +45,8 @@ const FORMAT_FIELDS = `'format', '${FORMAT}', 'config', '${OLD_VERSION_STOP}'`;
 const PAGE_BYTES = 1 << 20;
 /** Keys may be large, so a script takes only this many from the index before it checks their size. */
 const MEMBERS_AT_ONCE = 32;
+/** Lua limits the number of arguments. */
+const FIELDS_AT_ONCE = 500;
 /** A value may grow to this size on a full server. A lease grows a little, because its cell names its last writers. */
 const SMALL_BYTES = 1024;
 /** A snapshot that has not been read for this long is dropped. */
@@ -56,11 +58,12 @@ const MARKER = '\u0100';
 /** The run id is read inside each script, because the server may restart between two commands. */
 const IN_ANY_FORMAT = `
 local HASH, INDEX, BEFORE, NEXT_CONFIG = KEYS[1], KEYS[2], KEYS[3], 'k${NEXT_CONFIG_KEY}'
+local sub = string.sub
 local NO_EPOCH, NO_ROUND, NO_BALLOT = string.rep('0', 8), string.rep('0', 16), string.rep('0', 40)
 local info = redis.call('INFO', 'server')
 local run = string.match(info, 'run_id:(%w+)')
 local function microseconds() return string.match(info, 'server_time_usec:(%d+)') end
-local function startsWith(text, prefix) return string.sub(text or '', 1, #prefix) == prefix end
+local function startsWith(text, prefix) return sub(text or '', 1, #prefix) == prefix end
 
 local head = redis.call('HMGET', HASH, 'format', 'member', 'epoch', 'writes', 'resumedAt')
 local isFormer = head[1] == '${FORMER_FORMAT}'
@@ -121,7 +124,7 @@ if snapshot then
   isHeld = snapshot and times[2]
 end
 
-local function roundOf(ballot) return string.sub(ballot, 9, 24) end
+local function roundOf(ballot) return sub(ballot, 9, 24) end
 local function max(a, b) return a > b and a or b end
 local function maxLowWater(a, b)
   if b < a then a, b = b, a end
@@ -129,14 +132,26 @@ local function maxLowWater(a, b)
   return string.sub(b, 1, 8) .. string.sub(a, 9)
 end
 local function observe(ballot) clock = max(clock, roundOf(ballot)) end
-local function saveClockAndFloor()
-  if clock ~= state[5] or floor ~= state[6] then redis.call('HSET', HASH, 'clock', clock, 'floor', floor) end
+
+-- A command costs more than its arguments, so fields and members of the index are collected, and written by save.
+local fields, members, unsaved = {}, {}, {}
+local function put(field, text)
+  local count = #fields
+  fields[count + 1], fields[count + 2], unsaved[field] = field, text, text
+end
+local function load(field) return unsaved[field] or redis.call('HGET', HASH, field) end
+local function save()
+  if clock ~= state[5] then put('clock', clock) end
+  if floor ~= state[6] then put('floor', floor) end
+  state[5], state[6] = clock, floor
+  if #fields > 0 then redis.call('HSET', HASH, unpack(fields)) end
+  if #members > 0 then redis.call('ZADD', INDEX, unpack(members)) end
+  fields, members, unsaved = {}, {}, {}
 end
 
 local function parse(text)
-  return text and { promised = string.sub(text, 1, 40), acceptedAt = string.sub(text, 41, 80),
-    lowWaterBefore = string.sub(text, 81, 120), acceptedEpoch = string.sub(text, 121, 128),
-    chosen = string.sub(text, 129, 129), content = string.sub(text, 130) }
+  return text and { promised = sub(text, 1, 40), acceptedAt = sub(text, 41, 80), lowWaterBefore = sub(text, 81, 120),
+    acceptedEpoch = sub(text, 121, 128), chosen = sub(text, 129, 129), content = sub(text, 130) }
 end
 local function newEntry()
   return { promised = NO_BALLOT, acceptedAt = NO_BALLOT, lowWaterBefore = floor, acceptedEpoch = NO_EPOCH, chosen = '0',
@@ -144,7 +159,8 @@ local function newEntry()
 end
 local function store(field, e)
   local text = e.promised .. e.acceptedAt .. e.lowWaterBefore .. e.acceptedEpoch .. e.chosen .. e.content
-  redis.call('HSET', HASH, field, text)
+  if #fields >= ${2 * FIELDS_AT_ONCE} then save() end
+  put(field, text)
   hasWritten = true
   return text
 end
@@ -154,8 +170,11 @@ end
 local function reindex(field, position, entry)
   if position == '' or not entry or entry.content == '' then return end
   local member = position .. string.sub(field, 2)
-  if entry.chosen == '1' and startsWith(entry.content, '0') and not snapshot then redis.call('ZREM', INDEX, member)
-  else redis.call('ZADD', INDEX, '0', member) end
+  local count = #members
+  if entry.chosen == '1' and startsWith(entry.content, '0') and not snapshot then
+    if count > 0 then save() end
+    redis.call('ZREM', INDEX, member)
+  else members[count + 1], members[count + 2] = '0', member end
 end
 `;
 
@@ -183,7 +202,8 @@ local function isReserved(field) return reserved and string.sub(reserved, 73) ==
 local function ownsReservation(ballot) return string.sub(reserved, 25, 40) == string.sub(ballot, 25) end
 
 function handle.prepare(field, text, ballot, _, _, reservation)
-  local waitedMs, forMs = string.match(reservation, '(%d+) (%d+)')
+  local waitedMs, forMs
+  if reservation ~= '' then waitedMs, forMs = string.match(reservation, '(%d+) (%d+)') end
   local isOlder = waitedMs and (not reserved or nowMs - waitedMs < tonumber(string.sub(reserved, 41, 56)))
   local isOwner = isReserved(field) and ownsReservation(ballot)
   if isReserved(field) and not isOwner and not isOlder then return { 'nack', string.sub(reserved, 1, 40), floor } end
@@ -246,7 +266,8 @@ function handle.purge(field, text, ballot, position, above)
   if entry and startsWith(entry.content, '0') and entry.acceptedAt == ballot and entry.promised < above then
     observe(above)
     floor = maxLowWater(floor, above)
-    redis.call('HSET', HASH, 'floor', floor)
+    -- A script that fails keeps its writes, so the mark is written first (6.2).
+    save()
     redis.call('HDEL', HASH, field)
     redis.call('ZREM', INDEX, position .. string.sub(field, 2))
     hasWritten = true
@@ -268,28 +289,25 @@ local function isRefused(kind, text, content)
 end
 
 local requests, at, replies, bytes = ARGV[5], 1, {}, 0
-local function take(size)
-  at = at + tonumber(size)
-  return string.sub(requests, at - tonumber(size), at - 1)
-end
 while at <= #requests do
   local kind, ballot, second, keySize, positionSize, contentSize, keyAt =
     string.match(requests, '^(%l+) (%d+) (%d*) (%d+) (%d+) (%d+) ()', at)
-  at = keyAt
-  local field = 'k' .. take(keySize)
-  local position = take(positionSize)
-  local text = redis.call('HGET', HASH, field)
-  local content = take(contentSize)
+  local positionAt = keyAt + tonumber(keySize)
+  local contentAt = positionAt + tonumber(positionSize)
+  at = contentAt + tonumber(contentSize)
+  local field, position = 'k' .. sub(requests, keyAt, positionAt - 1), sub(requests, positionAt, contentAt - 1)
+  local text, content = load(field), sub(requests, contentAt, at - 1)
   if isRefused(kind, text, content) then replies[#replies + 1], refusal = {}, problem
   else replies[#replies + 1] = handle[kind](field, text, ballot, position, second, content) end
   bytes = bytes + #(text or '')
   if bytes >= ${PAGE_BYTES} then break end
 end
-saveClockAndFloor()
 if hasWritten then
   writes = string.format('%016d', tonumber(writes) + 1)
-  redis.call('HSET', HASH, 'writes', writes, 'witnessed', ARGV[4])
+  put('writes', writes)
+  put('witnessed', ARGV[4])
 end
+save()
 return { clock, replies, epoch .. writes, refusal }
 `;
 
@@ -373,7 +391,7 @@ floor = maxLowWater(floor, ARGV[3])
 observe(floor)
 for i = 4, #ARGV, 3 do
   local field = 'k' .. ARGV[i]
-  local own = parse(redis.call('HGET', HASH, field))
+  local own = parse(load(field))
   local entry, source = own or newEntry(), ARGV[i + 1] == '' and newEntry() or parse(ARGV[i + 1])
   entry.lowWaterBefore = maxLowWater(entry.lowWaterBefore, source.lowWaterBefore)
   if entry.acceptedAt < source.acceptedAt then
@@ -387,7 +405,7 @@ for i = 4, #ARGV, 3 do
     reindex(field, ARGV[i + 2], entry)
   end
 end
-saveClockAndFloor()
+save()
 return 'ok'
 `;
 
@@ -424,7 +442,7 @@ if not isVoter then return false end
 allowWhenFull()
 floor = maxLowWater(floor, ARGV[3])
 observe(floor)
-saveClockAndFloor()
+save()
 return 'ok'
 `;
 

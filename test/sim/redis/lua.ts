@@ -55,7 +55,7 @@ define('ERROR_OF', (args) => {
 // The scripts use only the error of `redis.pcall`.
 compile(
   'PRELUDE',
-  'redis = { call = CALL, pcall = function(...) local e = ERROR_OF(...) return e and { err = e } end }',
+  'unpack = table.unpack redis = { call = CALL, pcall = function(...) local e = ERROR_OF(...) return e and { err = e } end }',
 );
 run('PRELUDE');
 
