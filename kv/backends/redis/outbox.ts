@@ -59,7 +59,8 @@ export class Outbox {
     // A reply that is full covers only the first requests. The server has not handled the others.
     while (batch.length > 0) {
       const requests = batch.map(({ encoded }) => encoded).join('');
-      const args = [progress.expectedOf(address), this.#context.witness(), requests];
+      const witness = batch.every(({ request }) => request.kind === 'read') ? '' : this.#context.witness();
+      const args = [progress.expectedOf(address), witness, requests];
       const answer = (await this.#acceptor.tryRun('vote', args)) as [string, string[][], string, string] | null;
       if (answer !== null) progress.onVote(address, answer[2]);
       if (answer?.[3]) this.#acceptor.server.noteLackOfRoom(answer[3]);
