@@ -88,7 +88,7 @@ test('each operation sends the number of messages that the protocol specifies', 
     );
     await counts.expect(
       on(a, (i) => CASPaxos.changeQuery(`c${i}`, add, (value) => value)),
-      { prepare: OTHERS, accept: OTHERS, chosen: OTHERS },
+      { prepare: OTHERS, chosen: OTHERS },
     );
     await counts.expect(
       on(a, (i) => CASPaxos.changeQuery(`c${i}`, add, (value) => value)),

@@ -61,12 +61,16 @@ export const EPOCH_CONTROLS: readonly Control[] = [
   {
     name: 'round-below-acceptance',
     rule: 'a Prepare of a later epoch needs a higher round than the acceptance',
-    replacements: patch('acceptor', 'acceptedAt.round + (fast && m.fast !== null ? 0 : 1)', '0'),
+    replacements: patch(
+      'acceptor',
+      'acceptedAt.round + (fast && m.fast?.created.round === m.ballot.round ? 0 : 1)',
+      '0',
+    ),
   },
   {
     name: 'round-below-floor',
     rule: 'a Prepare of a later epoch for an unknown key needs the round of the low-water mark',
-    replacements: patch('acceptor', 'm.ballot.round < acceptor.lowWater.round', 'isLower(m.ballot, acceptor.lowWater)'),
+    replacements: patch('acceptor', 'at.round < acceptor.lowWater.round', 'isLower(at, acceptor.lowWater)'),
   },
   {
     name: 'round-below-floor-before',

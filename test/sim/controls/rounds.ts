@@ -113,7 +113,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'fast-in-retries',
     rule: 'only the first attempt offers a fast value',
-    replacements: patch('attempt', "if (isFirst && operation.kind === 'put'", "if (operation.kind === 'put'"),
+    replacements: patch('attempt', "isFirst && (operation.kind === 'put'", "(operation.kind === 'put'"),
   },
   {
     name: 'no-floor-fast',
@@ -121,7 +121,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     replacements: [
       {
         module: 'acceptor',
-        from: 'if (m.ballot.round < acceptor.lowWater.round)',
+        from: 'if (at.round < acceptor.lowWater.round)',
         to: 'if (false)',
       },
     ],
@@ -131,16 +131,16 @@ export const ROUND_CONTROLS: readonly Control[] = [
     rule: 'only the exact tombstone that all members have accepted is purged',
     replacements: patch(
       'acceptor',
-      'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
+      'if (!sameBallot(entry.acceptedAt, m.ballot) || !isLower(entry.promised, m.lowWater))',
       'if (!sameBallot(entry.promised, entry.acceptedAt))',
     ),
   },
   {
     name: 'forgets-over-promise',
-    rule: 'a tombstone is purged only if the member has promised nothing newer',
+    rule: 'a tombstone is purged only if the new low-water mark is above the promise',
     replacements: patch(
       'acceptor',
-      'if (!sameBallot(entry.acceptedAt, m.ballot) || !sameBallot(entry.promised, entry.acceptedAt))',
+      'if (!sameBallot(entry.acceptedAt, m.ballot) || !isLower(entry.promised, m.lowWater))',
       'if (!sameBallot(entry.acceptedAt, m.ballot))',
     ),
   },
@@ -161,7 +161,7 @@ export const ROUND_CONTROLS: readonly Control[] = [
     rule: 'a retry ends as unknown if its offer may have been dropped from the bounded history',
     replacements: [
       { module: 'change', from: 'HISTORY_MAX = 16', to: 'HISTORY_MAX = 1' },
-      { module: 'decide', from: 'if (cell !== null && mayHaveDropped(cell, oldest.ballot))', to: 'if (false)' },
+      { module: 'decide', from: 'mayHaveDropped(cell, oldest.ballot)', to: 'false' },
     ],
   },
   {
@@ -237,7 +237,35 @@ export const ROUND_CONTROLS: readonly Control[] = [
   {
     name: 'shared-round',
     rule: 'a Prepare needs a higher round than the acceptance, unless both are fast',
-    replacements: patch('acceptor', '(fast && m.fast !== null ? 0 : 1)', '0'),
+    replacements: patch('acceptor', '(fast && m.fast?.created.round === m.ballot.round ? 0 : 1)', '0'),
+  },
+  {
+    name: 'change-shares-round',
+    rule: 'only a put may share the round of a fast acceptance',
+    replacements: patch('acceptor', 'm.fast?.created.round === m.ballot.round', 'm.fast !== null'),
+  },
+  {
+    name: 'change-offers-at-prepare',
+    rule: 'the fast cell of a change has a ballot of its own',
+    replacements: [
+      { module: 'attempt', from: "const at = kind === 'put' ?", to: 'const at = true ?' },
+      { module: 'attempt', from: "if (kind === 'put')", to: 'if (true)' },
+    ],
+  },
+  {
+    name: 'fast-cell-below-floor',
+    rule: 'a fast cell is refused below the low-water mark, even if its Prepare is not below it',
+    replacements: patch('acceptor', 'if (at.round < acceptor', 'if (m.ballot.round < acceptor'),
+  },
+  {
+    name: 'fast-promises-less',
+    rule: 'a member that takes a fast cell promises the ballot of its Prepare',
+    replacements: patch('acceptor', 'createEntry(acceptor, m.ballot, fast', 'createEntry(acceptor, at, fast'),
+  },
+  {
+    name: 'any-holder-rules-out-purge',
+    rule: 'only a member that holds the first offer shows that the key was not purged',
+    replacements: patch('decide', ' && sameBallot(reply.acceptedAt, oldest.ballot)', ''),
   },
   {
     name: 'read-across-forgetting',

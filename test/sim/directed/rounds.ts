@@ -59,6 +59,77 @@ function retryAndRead(stage: Stage): void {
 
 export const ROUND_SCRIPTS: readonly Script[] = [
   {
+    control: 'change-offers-at-prepare',
+    story: 'X applies its change to the value of W at A, but the fast cell of X at B and C is chosen instead',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('W');
+      stage.change('W');
+      stage.deliver('W', 'AB', 'prepare');
+      stage.deliver('W', 'A', 'accept');
+      stage.proposer('X', 10);
+      stage.create('X');
+      stage.deliver('X', 'AB', 'prepare');
+      stage.deliverSilently('X', 'C', 'prepare');
+      readFrom(stage, 'V', 'BC', 20);
+      retryAndRead(stage);
+    },
+  },
+  {
+    control: 'change-shares-round',
+    story: 'the Prepare of X has the round of the fast cell of W, and X changes that cell',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('W', 1);
+      stage.put('W');
+      stage.deliver('W', 'ABC', 'prepare');
+      stage.proposer('X');
+      stage.create('X');
+      stage.round('X', 'ABC');
+    },
+  },
+  {
+    control: 'fast-cell-below-floor',
+    story: 'the fast cell of X has the round of a purged tombstone, and its Prepare has the next one',
+    members: 'ABC',
+    steps: (stage) => {
+      putAndErase(stage, 'ABC');
+      stage.deliver('W', 'ABC', 'purge');
+      stage.proposer('X', 1);
+      stage.create('X');
+      stage.round('X', 'ABC');
+    },
+  },
+  {
+    control: 'fast-promises-less',
+    story: 'W erases the fast cell of X below the ballot with which X then skips its Prepare',
+    members: 'ABC',
+    steps: (stage) => {
+      stage.proposer('X');
+      stage.create('X', true);
+      stage.deliver('X', 'ABC', 'prepare');
+      stage.proposer('W', 1);
+      stage.erase('W', 'A', 'ABC');
+      stage.round('W', 'ABC');
+      stage.change('X');
+      stage.round('X', 'ABC');
+    },
+  },
+  {
+    control: 'any-holder-rules-out-purge',
+    story: 'the value of X is erased and purged, and W creates the key again before X retries',
+    members: 'ABC',
+    steps: (stage) => {
+      applyAndPurge(stage, 'ABC');
+      stage.proposer('W', 30);
+      stage.put('W', true);
+      stage.deliver('W', 'ABC', 'prepare');
+      stage.erase('W', 'A', 'ABC');
+      stage.round('W', 'ABC');
+      retryAndRead(stage);
+    },
+  },
+  {
     control: 'fast-by-three-quarters',
     story: 'A, B and C purge the tombstone and accept X in a fast round; the classic tombstone at D dominates X',
     members: 'ABCD',

@@ -107,6 +107,13 @@ export class Stage {
     return this.#start(name, this.#cores.createChange(KEY, appending(id), { tag: id }), 'change', id);
   }
 
+  /** Starts a change that expects a new key, and so offers a fast cell. */
+  create(name: string, isBound = false): Operation {
+    const id = ++this.#ids;
+    const operation = this.#cores.createChange(KEY, appending(id, isBound ? BIND : undefined), { tag: id });
+    return this.#start(name, Object.assign(operation, { isKeyNew: true }), 'change', id);
+  }
+
   /** Starts a change that does nothing if the key does not exist. */
   extend(name: string): Operation {
     const id = ++this.#ids;
@@ -382,10 +389,12 @@ export class Stage {
   #checkRequest(proposer: Proposer, message: RegisterRequest): void {
     if (message.kind !== 'prepare' && message.kind !== 'accept') return;
     const operation = proposer.running.get(message.ballot.round) as Operation;
-    this.#invariants.onBallot(KEY, message.ballot, operation);
+    // The ballot of a Prepare whose fast cell is chosen passes to the next change (3.16).
+    const at = (message.kind === 'prepare' ? message.fast?.created : undefined) ?? message.ballot;
+    this.#invariants.onBallot(KEY, at, operation);
     const cell = message.kind === 'prepare' ? message.fast : message.cell;
     if (cell === null) return;
-    this.#invariants.onOffer(KEY, message.ballot, message.kind === 'prepare', cell);
+    this.#invariants.onOffer(KEY, at, message.kind === 'prepare', cell);
     if (operation.kind === 'erase' && !cell.live && operation.offer !== null && operation.life !== null)
       this.#invariants.onEraseProposed(KEY, operation.life, message.epoch);
   }

@@ -58,6 +58,7 @@ class Walk {
     const kind = this.#random.pick(['put', 'put', 'change', 'read', 'erase'] as const);
     if (kind === 'erase') stage.erase(name, this.#member(), this.#nodes);
     else if (kind === 'put') stage.put(name, true);
+    else if (kind === 'change' && this.#proposers.length % 2 === 1) stage.create(name);
     else stage[kind](name);
     if (this.#random.chance(0.4)) {
       stage.round(name, this.#some(0.95));

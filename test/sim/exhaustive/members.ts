@@ -87,14 +87,14 @@ export class Members {
     const entry = acceptor.keys.get(KEY);
     const violation = describeRegress(before, acceptor);
     const isAcceptance = reply?.kind === 'accepted' || reply?.kind === 'taken';
+    const at = (message.kind === 'prepare' ? message.fast?.created : undefined) ?? message.ballot;
     let accepted = -1;
     if (isAcceptance && entry !== undefined && entry.cell !== null) {
       const cell = message.kind === 'accept' ? message.cell : entry.cell;
-      accepted = this.#tables.offer(message.ballot, message.kind === 'prepare', cell);
+      accepted = this.#tables.offer(at, message.kind === 'prepare', cell);
     }
     const held = before.keys.get(KEY);
-    const isNew =
-      held === undefined || !sameBallot(held.acceptedAt, message.ballot) || held.fast !== (message.kind === 'prepare');
+    const isNew = held === undefined || !sameBallot(held.acceptedAt, at) || held.fast !== (message.kind === 'prepare');
     const kept = reply === null ? NO_REPLY : this.#tables.reply(reply);
     return { state: this.#keep(acceptor), reply: kept, accepted, isNew, violation };
   }

@@ -104,6 +104,7 @@ export class Proposals {
     const at = `s${slot} ${cache} ${config.epoch} ${life}`;
     return this.#remember(at, () => {
       const operation = this.#create(slot, life);
+      operation.isKeyNew = this.#plan(slot).isKeyNew === true;
       const drawn = this.#variant.configs.map(() => 0);
       const attempted: Attempted = {
         proposer: this.#proposer(slot, config, cache, null),

@@ -19,6 +19,8 @@ export interface OperationPlan {
   readonly after?: readonly number[];
   /** Skips the fast path: a put sends no fast value, and a read starts with a Prepare. */
   readonly classic?: boolean;
+  /** Whether a change offers a fast cell. That takes the round before its first one, which must be free. */
+  readonly isKeyNew?: boolean;
   /** With `mortal`, the value has a lifetime that may end at any time. With `bound`, its lifetime never ends. */
   readonly mortal?: boolean;
   readonly bound?: boolean;

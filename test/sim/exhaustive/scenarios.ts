@@ -6,6 +6,7 @@ import type { Scenario, Variant } from './scenario.ts';
 
 const three = count(3);
 const mortal = { mortal: true };
+const fresh = { isKeyNew: true };
 
 function quick(name: string, about: string, variants: readonly Variant[]): Scenario {
   return { name, about, isQuick: true, variants };
@@ -102,6 +103,26 @@ const CHANGING: readonly Scenario[] = [
     'change-change',
     'two changes, the first with two attempts',
     only([op('change', 1, [1, 2, 5, 6]), op('change', 2, [3, 4])]),
+  ),
+  quick(
+    'create-create',
+    'two changes that offer fast cells, the first with two attempts',
+    only([op('change', 1, [2, 3, 7, 8], fresh), op('change', 2, [5, 6], fresh)]),
+  ),
+  quick(
+    'create-over-value',
+    'a change that one member has accepted, a change with a fast cell and two attempts, and a read',
+    only([op('change', 1, [1, 2]), op('change', 2, [4, 5, 7, 8], fresh), op('read', 3, [6], { classic: true })], {
+      prefix: [
+        { operation: 0, members: [0, 1], steps: 1 },
+        { operation: 0, members: [0], steps: 1 },
+      ],
+    }),
+  ),
+  quick(
+    'create-next',
+    'a change with a fast cell, the next change of its proposer, and a change at a ballot between them',
+    only([op('change', 2, [2], fresh), op('change', 2, [4], { after: [0] }), op('change', 1, [2, 3])]),
   ),
   quick(
     'extend-read',
