@@ -17,11 +17,19 @@ export const WATCHED: readonly (readonly [name: string, changes: readonly Change
   ['a creation and a deletion', [remove, increment, remove]],
 ];
 
-export async function assertWatchMissesNothing(key: string, changes: readonly Change[]): Promise<void> {
+export function assertWatchMissesNothing(key: string, changes: readonly Change[]): Promise<void> {
+  return assertWatchSees(key, () => changes.map((change) => kv.update<number>(key, change)));
+}
+
+export function assertWatchMissesNoSet(key: string): Promise<void> {
+  return assertWatchSees(key, () => [1, 2, 3, 4].map((value) => kv.set(key, value)));
+}
+
+async function assertWatchSees(key: string, write: () => Promise<number | null>[]): Promise<void> {
   await kv.set(key, 0);
   const events = kv.watch<number>(key);
   await events.next();
-  const results = await Promise.all(changes.map((change) => kv.update<number>(key, change)));
+  const results = await Promise.all(write());
   results.push(await kv.set(key, LAST));
   let isAfterGap = false;
   for await (const event of events) {

@@ -4,14 +4,16 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import pg from 'pg';
+import { bucketPrefix, encodeCell } from '../../../../kv/backends/buckets/stored-cell.ts';
 import { Client, type PgModule, type Query, type Statement } from '../../../../kv/backends/postgres/client.ts';
 import { CLOCK } from '../../../../kv/backends/postgres/functions.ts';
 import { prepareNamespace } from '../../../../kv/backends/postgres/migration.ts';
 import { prepareSchema } from '../../../../kv/backends/postgres/schema.ts';
 import { readPostgres } from '../../../../kv/backends/postgres/settings.ts';
-import { fromBase64 } from '../../../../kv/backends/postgres/sql.ts';
-import { sortKeyOfRegister } from '../../../../kv/backends/register-order.ts';
+import { fromBase64, toBase64 } from '../../../../kv/backends/postgres/sql.ts';
+import { sortKeyOfRegister, toRegisterKey } from '../../../../kv/backends/register-order.ts';
 import { kv, POSTGRES_SCHEMA, withLock } from '../../../../kv/index.ts';
+import { TOMBSTONE } from '../../../../kv/paxos/change.ts';
 import type { QuorateError } from '../../../../runtime/index.ts';
 import { repositoryRoot } from '../../../../scripts/repository.ts';
 import { errorWith } from '../../../kit/errors.ts';
@@ -149,6 +151,29 @@ describe('a namespace of format 2', { skip }, () => {
     server.createDatabase(`${FORMAT_2} INSERT INTO quorate_namespaces VALUES ('app', 0, 1, 2, 0, 0);
       ${writeBatch(1)} ${writeBatch(2)}`);
   const countRegisters = async (db: Database): Promise<number> => (await db.query('SELECT FROM quorate_values')).length;
+
+  it('gets the due times of the keys that a sweep must find', async () => {
+    const db = await createNamespace();
+    const bind = { pid: null, node: null, key: null, until: 120_500 };
+    const drafts = [{ live: true, value: 'a', bind }, { live: true, value: 'b', bind: null }, TOMBSTONE];
+    const cells = [...drafts.map((draft) => encodeCell(draft, null, null, 61_000)), '\0bare'];
+    for (const [i, cell] of cells.entries()) {
+      const key = toRegisterKey(bucketPrefix('PaxosKV'), `a${String.fromCharCode(i)}`);
+      const [id, name, value] = [sortKeyOfRegister(key), key, cell].map(
+        (one) => `decode('${toBase64(one)}', 'base64')`,
+      );
+      await db.query(`INSERT INTO quorate_values VALUES ('app', ${id}, ${i + 1}, 0, ${name}, ${value})`);
+    }
+    await db.query(WAIT);
+    await migrate(db);
+    const rows = await db.query<{ due: number | null }>(
+      'SELECT due::int FROM quorate_values WHERE version < 9 ORDER BY version',
+    );
+    assert.deepEqual(
+      rows.map(({ due }) => due),
+      [120_000, null, 60_000, null],
+    );
+  });
 
   it('is upgraded when the old version has stopped writing, which then cannot write', async () => {
     const db = await createNamespace();

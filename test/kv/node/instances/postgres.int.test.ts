@@ -1,7 +1,14 @@
 /** Nodes in Postgres mode on a real server. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { bucketPrefix } from '../../../../kv/backends/buckets/stored-cell.ts';
+import type { Batch } from '../../../../kv/backends/postgres/exchange.ts';
+import { statementsIn } from '../../../../kv/backends/postgres/sql.ts';
+import { bucketSortPrefix, fromRegisterKey } from '../../../../kv/backends/register-order.ts';
 import { kv, POSTGRES_SCHEMA, startQuorate } from '../../../../kv/index.ts';
+import { decodeKey } from '../../../../kv/key.ts';
+import { externalStores, type ExternalStore } from '../../../../kv/node/instances/store.ts';
+import { rangeOfPrefix } from '../../../../kv/order.ts';
 import { Link } from '../../../faults/link.ts';
 import { hasReason } from '../../../kit/log.ts';
 import { freePort } from '../../../kit/ports.ts';
@@ -104,4 +111,33 @@ test('options that do not apply to Postgres mode are refused', async () => {
     { postgres: 'db:5432' },
   ];
   for (const options of invalid) await assert.rejects(startQuorate({ postgres, ...options }), { code: 'badarg' });
+});
+
+test('a sweep reads only the keys whose time has come, through an index', { skip }, async (t) => {
+  const [a] = (await startInstances(t, 1, { postgres: server.url })) as [Instance];
+  await a(async () => {
+    await kv.set('plain', 1);
+    await kv.update('updated', () => 1);
+    await kv.set('later', 1, { ttlMs: 3_600_000 });
+    await kv.set('renewed', 1, { ttlMs: 1000 }).then(() => kv.touch('renewed'));
+    await kv.set('due', 1, { ttlMs: 1000 });
+    await kv.set('bound', 1, { node: a.quorate.node.name });
+  });
+  const { backend } = externalStores.get(a.quorate.node.scheduler) as ExternalStore;
+  const { registers } = await backend.page(rangeOfPrefix(bucketSortPrefix('PaxosKV')), 10, {
+    dueByMs: Date.now() + 5000,
+  });
+  assert.deepEqual(
+    registers.map(({ key }) => decodeKey(fromRegisterKey(bucketPrefix('PaxosKV'), key))),
+    ['bound', 'due'],
+  );
+});
+
+test('the text of a statement has no key and no value, because the server may log it', () => {
+  const writes = [{ id: 'private', key: 'private', bytes: 'private', expected: 0 }];
+  const batch = { writer: { id: 'w', batch: 2 }, writes, isResolution: false, epoch: 0, notifies: true };
+  const empty = { follower: 'f', writers: [], reset: null, follows: null, reads: [], pages: [], hintsAfter: null };
+  const textOf = (parts: Partial<Batch>): string =>
+    statementsIn('quorate', 'app')({ ...empty, batch: { ...batch, skipped: 0, purgeAfter: null, ...parts } }).text;
+  assert.equal(textOf({}), textOf({ writes: [] }));
 });

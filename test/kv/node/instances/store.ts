@@ -25,7 +25,7 @@ import { Exit, tuple, type Pid } from '../../../../runtime/index.ts';
 import { GenServer, Next, Supervisor, type InitResult } from '../../../../supervisors/index.ts';
 import { LogRecorder } from '../../../kit/log.ts';
 import { until } from '../../../kit/wait.ts';
-import { assertWatchMissesNothing, WATCHED } from '../../kit/combined-watch.ts';
+import { assertWatchMissesNoSet, assertWatchMissesNothing, WATCHED } from '../../kit/combined-watch.ts';
 
 export interface Instance {
   readonly quorate: Quorate;
@@ -84,6 +84,7 @@ type Check = (a: Instance, b: Instance) => Promise<void>;
 const CHECKS: Readonly<Record<string, Check>> = {
   async 'a watch reports a gap in place of the values of combined updates'(a) {
     for (const [name, changes] of WATCHED) await a(() => assertWatchMissesNothing(name, changes));
+    await a(() => assertWatchMissesNoSet('sets'));
   },
 
   async 'kv is atomic across instances'(a, b) {
@@ -240,6 +241,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
       await Promise.all([
         kv.set('kept', 1, { bucket: 'Swept' }),
         kv.set('expired', 1, { bucket: 'Swept', ttlMs: 100 }),
+        kv.set('deleted', 1, { bucket: 'Swept' }).then(() => kv.delete('deleted', { bucket: 'Swept' })),
       ]);
       const { backend } = externalStores.get(a.quorate.node.scheduler) as ExternalStore;
       await until(
