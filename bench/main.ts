@@ -16,7 +16,7 @@ import { renderResults, saveResults } from './results/files.ts';
 import { matrixCase } from './results/matrix.ts';
 import { rowCases } from './results/rows.ts';
 import { formatSummary, selectHeadlines } from './summary.ts';
-import { formatTargets, targetCases } from './targets.ts';
+import { formatTargets, withTargets } from './targets.ts';
 
 const caseNames = benchCases.map(({ name }) => name);
 
@@ -75,7 +75,7 @@ async function run(options: BenchOptions): Promise<number> {
 
 async function runResults(options: BenchOptions): Promise<number> {
   const { smoke, beside } = options;
-  const cases = [...rowCases(), matrixCase(), ...targetCases()];
+  const cases = withTargets([...rowCases(), matrixCase()]);
   const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
   if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
   const report = await measure(cases, options);

@@ -1,7 +1,7 @@
 /**
  * The default run of `npm run bench`: a few headline variants that need only Node.js, printed as one table.
  *
- * A variant that starts a cluster takes about 14 seconds. Keep the total near a minute on two cores.
+ * A variant that starts a cluster takes about 14 seconds. Keep the total below two minutes on two cores.
  */
 import type { BenchCase } from './case.ts';
 import { selectVariants } from './cases/index.ts';
@@ -23,9 +23,16 @@ const IN_MEMORY = { variant: 'quorate, memory, one thread', setup: '3 nodes, mem
 
 const HEADLINES: readonly Headline[] = [
   { caseName: 'kv/durable', operation: 'Paxos round (put)', ...DEFAULTS, variant: 'quorate, put' },
+  {
+    caseName: 'kv/durable',
+    operation: 'Floor of a round',
+    variant: 'floor',
+    setup: '3 bare durable copies',
+    levels: LEVELS,
+  },
   { caseName: 'kv/put', operation: 'Paxos round (put)', ...IN_MEMORY },
   { caseName: 'kv/read', operation: 'Linearizable get', ...DEFAULTS },
-  { caseName: 'locks/cycles', operation: 'withLock, same key', ...DEFAULTS },
+  { caseName: 'locks/new', operation: 'withLock, new key', ...DEFAULTS },
   { caseName: 'otp/call/1', operation: 'GenServer.call', variant: 'quorate', setup: '1 node, default options' },
 ];
 
@@ -36,6 +43,7 @@ const TEXT_COLUMNS = 2;
 const NOTES = [
   'Each node is an OS process on this machine, and the first node also generates the load.',
   'Every put writes a new key. By default, each node syncs it to the temporary directory before it replies.',
+  'The floor sends and syncs the same keys, without any logic.',
   'With threads: 0 the caller shares a thread with the sockets and the store, and implicitSelf is false.',
   'To compare with etcd, Postgres, Redis and the BEAM, see bench/RESULTS.md. For all cases, use --all.',
 ];
@@ -57,8 +65,10 @@ export function formatSummary(report: Report): string {
 }
 
 function rowsOfCase({ name, variants }: CaseResult): string[][] {
-  const { operation, setup, levels } = HEADLINES.find(({ caseName }) => caseName === name) as Headline;
   return variants.flatMap((variant) => {
+    const { operation, setup, levels } = HEADLINES.find(
+      (one) => one.caseName === name && one.variant === variant.name,
+    ) as Headline;
     const label = [operation, setup];
     if (levels === undefined) return [[...label, '1', ...formatFigures(variant, '')]];
     return levels.map((level) => [...label, String(level), ...formatFigures(variant, `@${level}`)]);

@@ -1,14 +1,17 @@
 /** Lists the ratios of a report that have a target, and tells whether each target is met. */
 import type { BenchCase, Target } from './case.ts';
-import { benchCases } from './cases/index.ts';
+import { benchCases, selectVariants } from './cases/index.ts';
 import { nameRatio, significant, type Report } from './report.ts';
 
 const HEADER = ['Comparison', 'Case', 'Ratio', 'Target', 'Result'];
 
-/** Returns the cases that have a target, for one pass each. */
-export function targetCases(): BenchCase[] {
-  const found = benchCases.filter(({ ratios = [] }) => ratios.some(({ target }) => target !== undefined));
-  return found.map((benchCase) => ({ ...benchCase, passes: 1 }));
+/** Adds the variants that the targets compare to these cases, and to further ones. Each runs for one pass. */
+export function withTargets(cases: readonly BenchCase[]): BenchCase[] {
+  return benchCases.flatMap(({ name, ratios = [] }) => {
+    const given = cases.find((one) => one.name === name)?.variants.map((variant) => variant.name) ?? [];
+    const names = [...given, ...ratios.flatMap(({ target, of, to }) => (target === undefined ? [] : [of, to]))];
+    return names.length === 0 ? [] : [selectVariants(name, names, 1)];
+  });
 }
 
 /** Returns the header and a row for each target whose two variants were chosen. Without such a target, it is empty. */

@@ -28,7 +28,7 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 | Not durable | Redis and Redlock without persistence, and Postgres advisory locks. A server restart loses the data or the lock. |
 | Floor | The messages and syncs of three Node.js processes, without any logic. |
 
-- A write stores a short value under a new key. quorate uses \`kv.set\`, which takes two round trips for a new key.
+- A write stores a short value under a new key. quorate uses \`kv.set\`, which takes one round for a new key.
 - A read fetches one of 1,000 keys. Reads from quorate and etcd are linearizable.
 - A lock row acquires and releases a free lock. With one key per caller, no caller ever waits, the lock
   [stays with its node](../docs/guides/locks.md#order-of-waiters), and most cycles need no write. With a new key, every cycle writes twice.
@@ -61,8 +61,7 @@ These calls can be more than five times slower than with one key per caller:
 
 - **100 KB values** are limited by copying and syncing bytes.
 - **A lock with a new key** takes two writes, while a lock that stays takes almost none.
-- **A lock with one key for all** has one holder at a time, and each hand-over between instances takes a write and a notice.
-- **\`kv.set\` of one key** takes a write for each call, one after another, and the instances compete for the key. Only \`kv.update\` is combined.`;
+- **A lock with one key for all** has one holder at a time, and each hand-over between instances takes a write and a notice.`;
 
 export function formatResults(results: Results): string {
   const rows = readRows(results);
@@ -98,7 +97,7 @@ ${formatTable(readMatrix(results))}
 ${MATRIX_METHOD}
 
 ${compareTables(results)}
-${formatTargetSection(results)}
+${formatTargetSection('Targets of the store', STORE_METHOD, results, false)}${formatTargetSection('Durable actors', ACTOR_METHOD, results, true)}
 ## Where quorate loses
 
 ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
@@ -106,19 +105,18 @@ ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
 ${METHOD}`;
 }
 
-function formatTargetSection(results: Results): string {
-  const rows = readTargets(results);
-  if (rows.length === 0) return '';
-  return `
-## Durable actors
+const STORE_METHOD = `A ratio compares rates, unless its row names a latency (p50). The store has three voters, unless a row names a mode.
+The floor is three bare durable copies, and the other columns of the first table describe the peers.`;
 
-${formatTable(rows)}
-
-A ratio compares rates, unless its row names a latency (p50) or CPU time. 64 callers use 1,000 actors, on one instance in
+const ACTOR_METHOD = `A ratio compares rates, unless its row names a latency (p50) or CPU time. 64 callers use 1,000 actors, on one instance in
 local mode and on three in the other modes. The comparisons with job queues use one instance.
 The floor does only the commits and socket writes that owned shards require. The baseline is an earlier release.
-To record this table, \`--results\` also needs \`--baseline\` and the job queues that \`--help\` names.
-`;
+To record this table, \`--results\` also needs \`--baseline\` and the job queues that \`--help\` names.`;
+
+function formatTargetSection(title: string, method: string, results: Results, isOfActors: boolean): string {
+  const cases = results.cases.filter(({ name }) => name.startsWith('actors/') === isOfActors);
+  const rows = readTargets({ ...results, cases });
+  return rows.length === 0 ? '' : `\n## ${title}\n\n${formatTable(rows)}\n\n${method}\n`;
 }
 
 /** The two tables have different figures for the same call, and those of locks with new keys are far apart. */

@@ -7,7 +7,7 @@ import { formatResults, updateReadme, type Results } from '../../bench/results/m
 import { matrixCase } from '../../bench/results/matrix.ts';
 import { readRows, rowCases } from '../../bench/results/rows.ts';
 import { summarize } from '../../bench/statistics.ts';
-import { targetCases } from '../../bench/targets.ts';
+import { withTargets } from '../../bench/targets.ts';
 
 /** Every figure of quorate is 4,000 and every other figure is 1,000, so quorate wins on rates and loses on latency. */
 const results: Results = {
@@ -62,7 +62,7 @@ test('only the performance tables of the README are replaced', () => {
 
 test('each target is listed as met, missed or not measured', () => {
   // Every ratio is 3, except that the baseline has not run.
-  const cases = targetCases().map(({ name, about, variants, ratios = [] }) => ({
+  const cases = withTargets([]).map(({ name, about, variants, ratios = [] }) => ({
     name,
     about,
     variants: variants.map((variant) => ({ name: variant.name, missing: null, error: null, figures: {} })),

@@ -15,7 +15,7 @@ test('the default run needs only Node.js, leads with Paxos rounds and has a rate
   const [header = [], ...rows] = table.split('\n').map((line) => line.split(/ {2,}/));
   assert.match(rows[0]?.[0] ?? '', /Paxos/);
   assert.match(rows[0]?.[1] ?? '', /default options/);
-  assert.equal(rows.length, 9);
+  assert.equal(rows.length, 11);
   for (const row of rows) {
     const rate = Number(row[header.indexOf('ops/s')]?.replaceAll(',', ''));
     assert.ok(rate > 0, row.join(' | '));

@@ -5,7 +5,6 @@ import pg from 'pg';
 import { Outbox } from '../../kv/backends/redis/outbox.ts';
 import { localBucket } from '../../kv/bucket/context.ts';
 import { Batches } from '../../kv/bucket/proposer/batches.ts';
-import type { ProposerEngine } from '../../kv/bucket/proposer/proposer-engine.ts';
 import { kv, withLock, type Quorate } from '../../kv/index.ts';
 import type { RegisterRequest } from '../../kv/paxos/messages.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
@@ -25,7 +24,7 @@ function countRound(counts: Counts, { kind, key }: RegisterRequest): void {
 /** A busy machine must not make a member look slow, which would cost a second round. */
 function bePatient({ node }: Quorate): void {
   for (const bucket of BUCKETS) {
-    const { core } = localBucket(node.scheduler, bucket)?.proposer as ProposerEngine;
+    const core = localBucket(node.scheduler, bucket)?.proposer?.core ?? assert.fail(`${bucket} does not run`);
     Object.assign(core, { limits: { ...core.limits, attemptMs: 60_000, slowMsMin: 5000, slowMsMax: 5000 } });
   }
 }
