@@ -9,7 +9,7 @@ import { countObservations, decide, mayHavePurged } from './decide.ts';
 import { countBits, resetAttempt } from './operation.ts';
 import { quorumSize } from './quorum.ts';
 import { decideRead } from './read.ts';
-import type { Offer, Outcome } from './decide.ts';
+import type { Outcome } from './decide.ts';
 import type { Operation } from './operation.ts';
 import type { Ballot, Cell, Config, Key, RegisterRequest, Report } from './messages.ts';
 import type { Prepared, Proposer, ProposerEffects } from './proposer-state.ts';
@@ -169,7 +169,7 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot, fast: isFast } });
     // No Accept has used the ballot that all members have promised (3.16).
     if (isFast && operation.kind === 'change') rememberPrepared(proposer, key, { next: b, cell: fast });
-    const { result } = (operation.offers[0] ?? operation.offer) as Offer;
+    const { result } = operation.offers[0] ?? operation.change(null, b);
     return answer(proposer, operation, { kind: 'ok', result, cell: fast }, out);
   }
   if (operation.phase !== 'preparing') return;

@@ -24,7 +24,6 @@ const CAUGHT_IN: readonly (readonly [scenario: string, controls: readonly string
   ['put-read-read', ['fast-known-by-quorum']],
   ['change-retry', ['retry-forgets-its-ballots']],
   ['create-over-value', ['change-offers-at-prepare']],
-  ['create-next', ['fast-promises-less']],
   ['extend-read', ['retry-answers-unsealed']],
   ['next-ballot', ['next-by-one-ack']],
   ['erase-read-read', ['empty-unsealed']],

@@ -121,8 +121,8 @@ const CHANGING: readonly Scenario[] = [
   ),
   quick(
     'create-next',
-    'a change with a fast cell, the next change of its proposer, and a change at a ballot between them',
-    only([op('change', 2, [2], fresh), op('change', 2, [4], { after: [0] }), op('change', 1, [2, 3])]),
+    'a change with a fast cell, the next change of its proposer, which skips its Prepare, and a competing change',
+    only([op('change', 2, [2], fresh), op('change', 2, [5, 6, 7], { after: [0] }), op('change', 1, [3, 4])]),
   ),
   quick(
     'extend-read',
