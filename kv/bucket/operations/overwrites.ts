@@ -5,7 +5,7 @@
 import type { Env } from '../../../runtime/index.ts';
 import { KeyMap } from '../../key-map.ts';
 import type { Key } from '../../paxos/messages.ts';
-import type { LocalRequest, OperationRequest, Settle } from '../requests.ts';
+import { ABSENT, ENDED, type LocalRequest, type OperationRequest, type Settle } from '../requests.ts';
 
 type Write = OperationRequest & { readonly kind: 'write' };
 
@@ -21,8 +21,8 @@ interface InFlight {
   waiters: Waiter[] | null;
 }
 
-/** A combined write has the deadline of its last part, which is at most this much later than that of its first. */
-const LATE_MS_MAX = 100;
+/** A combined write has the deadline of its last part. That extends the timeout of the first by at most this share. */
+const LATE_SHARE = 0.01;
 
 function isOverwrite(request: LocalRequest): request is Write {
   if (request.kind !== 'write' || request.expected !== 'any' || request.guard !== null) return false;
@@ -69,7 +69,8 @@ export class Overwrites {
     const { waiters } = before;
     before.waiters = null;
     for (let from = 0, to = 1; from < waiters.length; from = to++) {
-      const latestMs = (waiters[from] as Waiter).deadlineMs + LATE_MS_MAX;
+      const first = waiters[from] as Waiter;
+      const latestMs = first.deadlineMs + LATE_SHARE * first.request.timeoutMs;
       while (to < waiters.length && (waiters[to] as Waiter).deadlineMs <= latestMs) to += 1;
       this.#sendWrite(combined(waiters.slice(from, to), this.#env.now()));
     }
@@ -96,5 +97,7 @@ function combined(waiters: readonly Waiter[], nowMs: number): Waiter {
   const { request: last, deadlineMs } = waiters.at(-1) as Waiter;
   const { lifetime } = waiters.findLast(({ request }) => request.lifetime !== 'kept')?.request ?? last;
   const request = { ...last, lifetime, timeoutMs: deadlineMs - nowMs, isCombined: waiters.length > 1 };
-  return { request, deadlineMs, settle: (settled) => waiters.forEach(({ settle }) => settle(settled)) };
+  // The bucket was running when these writes were called, also if it has stopped before they are sent.
+  const settleAll: Settle = (settled) => waiters.forEach(({ settle }) => settle(settled === ABSENT ? ENDED : settled));
+  return { request, deadlineMs, settle: settleAll };
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { Overwrites } from '../../../kv/bucket/operations/overwrites.ts';
-import type { OperationRequest, Settle } from '../../../kv/bucket/requests.ts';
+import { ABSENT, ENDED, type OperationRequest, type Settle, type Settled } from '../../../kv/bucket/requests.ts';
 import { kv, PaxosKV, startQuorate, type Quorate } from '../../../kv/index.ts';
 import { encodeKey, unwrapChecked } from '../../../kv/key.ts';
 import { inspectKey } from '../../../kv/tools/admin/keys.ts';
@@ -52,7 +52,7 @@ it('only sets with nearly the same deadline share a write', async () => {
   const sent: [OperationRequest, Settle][] = [];
   const overwrites = new Overwrites({ ...realEnv, now: () => 500 }, (...args) => void sent.push(args));
   const write = { kind: 'write', key: 'k', lifetime: 'kept', expected: 'any', guard: null, timeoutMs: 1000 } as const;
-  for (const atMs of [0, 10, 100, 400]) overwrites.run({ ...write, value: `at ${atMs}` }, atMs, () => undefined);
+  for (const atMs of [0, 95, 100, 400]) overwrites.run({ ...write, value: `at ${atMs}` }, atMs, () => undefined);
   sent[0]?.[1]({ kind: 'no_quorum' });
   await new Promise(setImmediate);
   assert.deepEqual(
@@ -62,4 +62,14 @@ it('only sets with nearly the same deadline share a write', async () => {
       { ...write, value: 'at 400', timeoutMs: 900, isCombined: false },
     ],
   );
+});
+
+it('a set that has waited while its bucket stopped is reported as stopped, and not as a missing bucket', () => {
+  const [sent, outcomes]: [Settle[], Settled[]] = [[], []];
+  const overwrites = new Overwrites({ ...realEnv, endOfTurn: (fn) => fn() }, (_, settle) => void sent.push(settle));
+  const write = { kind: 'write', key: 'k', lifetime: 'kept', expected: 'any', guard: null, timeoutMs: 1000 } as const;
+  for (const value of ['first', 'second']) overwrites.run({ ...write, value }, 0, (one) => void outcomes.push(one));
+  sent[0]?.(ENDED);
+  sent[1]?.(ABSENT);
+  assert.deepEqual(outcomes, [ENDED, ENDED]);
 });
