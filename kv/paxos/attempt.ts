@@ -297,7 +297,7 @@ export function onRefused(
  * of them refused it (`keepOffer`).
  */
 function onOvertaken(proposer: Proposer, operation: Operation, nowMs: number, out: ProposerEffects): void {
-  operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
+  if (!operation.isBelowMark) operation.wakeAtMs = Math.min(operation.wakeAtMs, nowMs + proposer.limits.slowMsMax);
   if ((proposer.connected & ~operation.refused & ~operation.accepted) !== 0) return;
   keepOffer(operation);
   attempt(proposer, operation, nowMs, out);

@@ -54,6 +54,8 @@ export interface Operation {
   okCount: number;
   /** Whether the attempt skipped the Prepare, because its ballot was promised with the previous change (3.16). */
   isPrepared: boolean;
+  /** Whether that ballot is below a member's low-water mark, so that the change is `unknown` unless all refuse it. */
+  isBelowMark: boolean;
   /** The members that sent a Nack or are inactive in this epoch. */
   refused: number;
   /** The number of members that will never accept anything at this ballot, because they refused or were not asked. */
@@ -149,6 +151,7 @@ function createOperation(
     states: NONE,
     okCount: 0,
     isPrepared: false,
+    isBelowMark: false,
     refused: 0,
     nackCount: 0,
     unindexedCount: 0,
@@ -180,7 +183,7 @@ export function resetAttempt(operation: Operation, config: Config, b: Ballot, no
   operation.promises = NONE;
   operation.states = NONE;
   operation.okCount = 0;
-  operation.isPrepared = false;
+  operation.isPrepared = operation.isBelowMark = false;
   operation.refused = 0;
   operation.unindexedCount = 0;
   operation.accepted = 0;

@@ -29,7 +29,7 @@ import {
   onState,
   wake,
 } from './attempt.ts';
-import { sameBallot } from './ballot.ts';
+import { isLower, sameBallot } from './ballot.ts';
 import { UNKNOWN } from './decide.ts';
 import type { Behind, Config, OldEpoch, RegisterReply } from './messages.ts';
 import type { Operation } from './operation.ts';
@@ -102,6 +102,7 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
       return onState(proposer, operation, nowMs, out);
     case 'nack':
       proposer.clock = Math.max(proposer.clock, reply.promised.round, reply.lowWater.round);
+      operation.isBelowMark ||= operation.isPrepared && isLower(operation.ballot, reply.lowWater);
       return onRefused(proposer, operation, bit, true, nowMs, out);
     case 'inactive':
       proposer.inactive |= bit;

@@ -73,9 +73,9 @@ export class AttemptTimeout {
  */
 export function shortenRefusedAttempts({ running, config, inactive, limits }: Proposer, nowMs: number): void {
   for (const operation of running.values()) {
-    const { phase, refused, answered, accepted, sentAtMs, wakeAtMs } = operation;
+    const { phase, refused, answered, accepted, sentAtMs, wakeAtMs, isBelowMark } = operation;
     const nacked = refused & ~inactive;
-    if (nacked === 0 || config === null || (phase !== 'preparing' && phase !== 'accepting')) continue;
+    if (nacked === 0 || isBelowMark || config === null || (phase !== 'preparing' && phase !== 'accepting')) continue;
     if (countBits(nacked | (phase === 'accepting' ? accepted : answered)) >= quorumSize(config.size))
       operation.wakeAtMs = Math.min(wakeAtMs, nowMs + Math.max(limits.slowMsMax, nowMs - sentAtMs));
   }
