@@ -162,13 +162,14 @@ export function onPromise(proposer: Proposer, operation: Operation, nowMs: numbe
   const { fastCell: fast, key, ballot: b } = operation;
   // A fast cell needs all members (3.7). Otherwise: A, B and C purge a tombstone and accept X as a fast cell, D still
   // has the tombstone, and the next quorum with D prefers that classic acceptance to X.
-  if (fast !== null && operation.okCount === config.members.length) {
+  // A change that has sent its Accept waits for it, because the next ballot saves its successor a round (3.16).
+  const isFast = operation.phase === 'preparing';
+  if (fast !== null && (isFast || operation.kind === 'put') && operation.okCount === config.members.length) {
     // If the Accept was already sent, it turns the fast acceptances into classic ones, so the hint must name those.
-    const isFast = operation.phase === 'preparing';
     const ballot = isFast ? fast.created : b;
     out.push({ kind: 'hint', message: { kind: 'chosen', epoch: config.epoch, key, ballot, fast: isFast } });
     // No Accept has used the ballot that all members have promised (3.16).
-    if (isFast && operation.kind === 'change') rememberPrepared(proposer, key, { next: b, cell: fast });
+    if (operation.kind === 'change') rememberPrepared(proposer, key, { next: b, cell: fast });
     const { result } = operation.offers[0] ?? operation.change(null, b);
     return answer(proposer, operation, { kind: 'ok', result, cell: fast }, out);
   }
@@ -311,10 +312,11 @@ export function onFewerExpected(proposer: Proposer, operation: Operation, nowMs:
   const reachable = countBits(voted | (proposer.connected & ~operation.refused)) - operation.unindexedCount;
   if (reachable < quorumSize((operation.config as Config).size)) {
     // If the remaining members refuse the fast cell too, the offer can be discarded (`keepOffer`). Wait for them, and
-    // allow them several times as long as this reply took.
+    // allow them several times as long as this reply took, or the whole attempt if the outcome depends on them.
     const { fastCell, refused, answered, sentAtMs, wakeAtMs } = operation;
     const mayBeDead = fastCell !== null && refused !== 0 && answered === 0 && reachable > 0;
-    if (mayBeDead) operation.wakeAtMs = Math.min(wakeAtMs, nowMs + proposer.limits.slowMsMax + 4 * (nowMs - sentAtMs));
+    const waitMs = operation.isBelowMark ? Infinity : proposer.limits.slowMsMax + 4 * (nowMs - sentAtMs);
+    if (mayBeDead) operation.wakeAtMs = Math.min(wakeAtMs, nowMs + waitMs);
     else backOff(proposer, operation, nowMs, out);
   } else if (phase === 'preparing') decideWhenDue(proposer, operation, nowMs, out);
   else if (phase === 'reading') onState(proposer, operation, nowMs, out);

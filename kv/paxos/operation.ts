@@ -54,7 +54,9 @@ export interface Operation {
   okCount: number;
   /** Whether the attempt skipped the Prepare, because its ballot was promised with the previous change (3.16). */
   isPrepared: boolean;
-  /** Whether that ballot is below a member's low-water mark, so that the change is `unknown` unless all refuse it. */
+  /**
+   * Whether the offer is below a member's low-water mark, so that the operation may be `unknown` unless all refuse it.
+   */
   isBelowMark: boolean;
   /** The members that sent a Nack or are inactive in this epoch. */
   refused: number;

@@ -102,7 +102,7 @@ export function stepReply(proposer: Proposer, reply: RegisterReply, nowMs: numbe
       return onState(proposer, operation, nowMs, out);
     case 'nack':
       proposer.clock = Math.max(proposer.clock, reply.promised.round, reply.lowWater.round);
-      operation.isBelowMark ||= operation.isPrepared && isLower(operation.ballot, reply.lowWater);
+      operation.isBelowMark ||= operation.offer !== null && isLower(operation.ballot, reply.lowWater);
       return onRefused(proposer, operation, bit, true, nowMs, out);
     case 'inactive':
       proposer.inactive |= bit;

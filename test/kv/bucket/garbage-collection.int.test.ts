@@ -132,29 +132,32 @@ test('a put of a new key never has an unknown outcome because other keys are bei
   });
 });
 
-test('purge requests are delayed by at least 100 ms', async () => {
+test('purge requests are delayed by at least a second, and only the last one of a key is sent', async () => {
   const env = new VirtualEnv();
   const sent: number[] = [];
   const purgeDelay = new PurgeDelay(env, (messages) => {
     for (const { ballot: b } of messages) sent.push(b.round, env.now());
   });
-  const add = (r: number): void => {
+  const add = (r: number, key = `key ${r}`): void => {
     const b = { epoch: 1, round: r, proposer: 1 };
-    purgeDelay.add({ kind: 'purge', epoch: 1, key: 'k', ballot: b, lowWater: { epoch: 1, round: r + 1, proposer: 0 } });
+    purgeDelay.add({ kind: 'purge', epoch: 1, key, ballot: b, lowWater: { epoch: 1, round: r + 1, proposer: 0 } });
   };
   const start = env.now();
   add(1);
-  await env.advance(90);
+  add(8, 'again');
+  await env.advance(900);
   add(2);
-  await env.advance(400);
+  await env.advance(200);
+  add(9, 'again');
+  await env.advance(4000);
   assert.deepEqual(
     sent.map((value, i) => (i % 2 === 0 ? value : value - start)),
-    [1, 200, 2, 200],
+    [1, 2000, 2, 2000, 9, 3000],
   );
   add(3);
   purgeDelay.close();
-  await env.advance(1000);
-  assert.equal(sent.length, 4);
+  await env.advance(3000);
+  assert.equal(sent.length, 6);
 });
 
 test('reads of missing keys leave no entries', async () => {
