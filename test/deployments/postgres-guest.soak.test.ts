@@ -71,9 +71,18 @@ async function sampleDuring<T>(work: Promise<unknown>, sample: () => Promise<T>)
   return samples;
 }
 
-type Call = 'write' | 'hints' | 'pages' | 'read';
+/** Patterns for the statements inside each function, and for a whole exchange. */
+const STATEMENTS = {
+  write: 'last_deletion|INTO quorate_values|UPDATE quorate_batches',
+  hints: 'SELECT seen|WITH hints',
+  pages: 'lows.part',
+  read: 'wanted_id',
+  exchange: '^CALL',
+};
 
-/** Resolves to the mean number of pages that a statement with each of these calls visits, from the start of `work`. */
+type Call = keyof typeof STATEMENTS;
+
+/** Resolves to the mean number of pages that each of these calls visits, from the start of `work`. */
 async function pagesPer(
   { user }: Guest,
   calls: readonly Call[],
@@ -84,10 +93,9 @@ async function pagesPer(
   let means: (number | null)[] = [];
   await until(async () => {
     const rows = await server.query<{ mean: number | null }>(
-      `SELECT (SELECT (sum(shared_blks_hit + shared_blks_read) / sum(calls))::int FROM pg_stat_statements
-         WHERE userid = '${user}'::regrole AND query ~ ('quorate_' || name || '_') AND query !~ 'quorate_purge'
-         HAVING sum(calls) >= 2) AS mean
-       FROM unnest('{${calls.join()}}'::text[]) name`,
+      `SELECT (SELECT sum((shared_blks_hit + shared_blks_read) / calls)::int FROM pg_stat_statements
+         WHERE userid = '${user}'::regrole AND query ~ pattern HAVING min(calls) >= 2) AS mean
+       FROM unnest('{${calls.map((call) => STATEMENTS[call]).join()}}'::text[]) pattern`,
     );
     means = rows.map(({ mean }) => mean);
     return !means.includes(null);
@@ -257,7 +265,7 @@ describe('an instance that works', { skip }, () => {
         }),
       );
     const pagesDuring = async (work?: () => Promise<unknown>): Promise<number> =>
-      (await pagesPer(guest, ['hints'], work))[0] ?? 0;
+      (await pagesPer(guest, ['exchange'], work))[0] ?? 0;
     await watch('quiet');
     const [idle, unfollowed] = [await pagesDuring(), await pagesDuring(writeAll)];
     await watch('busy');
