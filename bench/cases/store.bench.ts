@@ -132,7 +132,7 @@ export const storeCases: readonly BenchCase[] = [
     ],
   },
   {
-    name: 'kv/large',
+    name: 'kv/large-value',
     about: 'kv.set of 100 KB with one caller; the floor is three bare durable copies',
     figures: { 'p50@1': 'us' },
     variants: [

@@ -107,12 +107,9 @@ test('--help shows every option and case and runs none', async () => {
   for (const { name } of benchCases) assert.ok(stdout.includes(name));
 });
 
-test('--list prints the names of the cases', async () => {
+test('--list prints the names of the cases, which differ', async () => {
   const { stdout } = await runBench('--list');
-  assert.deepEqual(
-    stdout.trim().split('\n'),
-    benchCases.map(({ name }) => name),
-  );
+  assert.deepEqual(stdout.trim().split('\n'), [...new Set(benchCases.map(({ name }) => name))]);
 });
 
 test('an unknown option is an error that names the known ones', async () => {
