@@ -170,6 +170,7 @@ end
 local function reindex(field, position, entry)
   if position == '' or not entry or entry.content == '' then return end
   local member = position .. string.sub(field, 2)
+  if #members >= ${2 * FIELDS_AT_ONCE} then save() end
   local count = #members
   if entry.chosen == '1' and startsWith(entry.content, '0') and not snapshot then
     if count > 0 then save() end
@@ -364,6 +365,7 @@ for i = 5, #ARGV, 2 do
   local field = 'k' .. ARGV[i]
   reindex(field, ARGV[i + 1], parse(redis.call('HGET', HASH, field)))
 end
+save()
 markIndex(ARGV[4])
 if ARGV[3] ~= ARGV[4] then redis.call('ZREM', INDEX, '${MARKER}' .. ARGV[3]) end
 return 'ok'
