@@ -110,8 +110,8 @@ test('canceling an operation from another thread reports whether it may have tak
 test('a change waits for an earlier change of the same key, and can time out or be aborted while it waits', async () => {
   await withSilentOthers(async (a) => {
     const engine = localBucket(a.node.scheduler, 'PaxosKV')?.proposer;
-    // The first change has only sent Prepare requests, so it cannot take effect.
-    const first = assert.rejects(kv.set('key', 1, { timeoutMs: 1000 }), fails('no_quorum', 'not-applied'));
+    // The first write of a key sends its value with the Prepare requests, so it may take effect.
+    const first = assert.rejects(kv.set('key', 1, { timeoutMs: 1000 }), fails('unknown', 'unknown'));
     const second = kv.set('key', 2, { timeoutMs: 50 });
     await assert.rejects(second, fails('no_quorum', 'not-applied'), 'the second change never started');
     const controller = new AbortController();
@@ -159,13 +159,14 @@ test('operations in flight when the node stops fail with stopped and report whet
     const caller = await startCaller(a.node);
     const [keys, registers] = [boundTo(caller, PaxosKV), boundTo(caller, kv)];
     const [put, get] = [keys.put('key', 1), keys.get('key')];
-    const change = assert.rejects(registers.set('other', 1), fails('stopped', 'not-applied'));
+    const sent = assert.rejects(registers.set('other', 1), fails('stopped', 'unknown'));
+    const waiting = assert.rejects(registers.set('other', 2), fails('stopped', 'not-applied'));
     const watching = keys.watch('key');
     const nextEvent = watching.next();
     await a.stop();
     assertResult(await put, failed('stopped', 'unknown'));
     assertResult(await get, failed('stopped', 'not-applied'));
-    await change;
+    await Promise.all([sent, waiting]);
     assert.equal((await nextEvent).done, true);
   });
 });
