@@ -80,22 +80,26 @@ export type { PastTick, RunningTick, ScheduleStatus } from './coordination/cron/
 export { Actor } from './actors/actor.ts';
 export type {
   ActorClass,
+  ActorEventOf,
+  ActorFollowedSender,
   ActorMessageOptions,
   ActorMigrations,
   ActorSender,
   ActorState,
   ActorStub,
+  SentMessage,
 } from './actors/actor.ts';
 export { actors } from './actors/actors.ts';
 export type { Actors } from './actors/actors.ts';
 export type { ActorEvent, ActorEventsOptions } from './actors/client/events.ts';
+export type { MessageStatus } from './actors/client/follow.ts';
 export type { ActorMetrics } from './actors/hosting/metrics.ts';
 export type { RunCount } from './coordination/run-counts.ts';
 export type { Listing } from './actors/client/listing.ts';
 export type { ParkedMessage } from './actors/messages/parked.ts';
 export type { Collection, RowKey, RowListOptions } from './actors/rows/collection.ts';
 export type { ActorKeysOptions } from './actors/client/stored-actors.ts';
-export type { ActorCallOptions, ActorSendOptions, ActorsOptions } from './actors/options.ts';
+export type { ActorCallOptions, ActorFailure, ActorRate, ActorSendOptions, ActorsOptions } from './actors/options.ts';
 export type { SqlRunner } from './actors/transactions/sql-transaction.ts';
 export type { SingletonChildOptions } from './coordination/singletons/names.ts';
 export type { SingletonOptions } from './coordination/singletons/options.ts';

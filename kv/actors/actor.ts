@@ -1,4 +1,5 @@
 /** The base class of durable actors, and the types that derive a stub from a subclass. */
+import { assertArgument } from '../coordination/error-messages.ts';
 import { actorError } from './error-messages.ts';
 import { RowCollection, type Collection, type RowAccess, type RowKey } from './rows/collection.ts';
 
@@ -8,6 +9,18 @@ export interface ActorMessageOptions {
   readonly delayMs?: number;
   /** Makes the method run once per idempotency key. Calls and messages share the keys of a method. */
   readonly idempotencyKey?: string;
+  /** Makes the send return a `SentMessage`, for `status`, `result` and `cancel`. */
+  readonly follow?: boolean;
+}
+
+/** Identifies a message that was sent with `follow`. It is plain data, and the same for the same `idempotencyKey`. */
+export interface SentMessage<Result = unknown> {
+  /** The key of the actor. */
+  readonly key: string;
+  /** It has only letters and digits. */
+  readonly id: string;
+  /** Carries the type of the method's result. It is never set. */
+  readonly result?: Result;
 }
 
 /** What an instance needs from its activation. */
@@ -15,7 +28,9 @@ export interface ActorContext extends RowAccess {
   readonly key: string;
   readonly signal: AbortSignal;
   readonly callId: string;
-  setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void;
+  /** The value of one of `RUN_MEMBERS` for the running method. */
+  runMember(name: RunMember): unknown;
+  setTimer(name: string, when: number | Date, method: string, args: readonly unknown[]): void;
   cancelTimer(name: string): boolean;
   sender(to: object, key: string, options: ActorMessageOptions): object;
   emit(event: unknown): void;
@@ -25,6 +40,9 @@ export interface ActorContext extends RowAccess {
 /** Passes the context to the base class, so that field initializers can use it and subclasses need no constructor. */
 let constructing: { readonly context: ActorContext; readonly traps: ProxyHandler<Actor> } | null = null;
 const contexts: WeakMap<Actor, ActorContext> = new WeakMap();
+
+const RUN_MEMBERS: readonly ['attempt', 'progress', 'saveProgress'] = ['attempt', 'progress', 'saveProgress'];
+export type RunMember = (typeof RUN_MEMBERS)[number];
 
 const contextOf = (actor: Actor): ActorContext => contexts.get(actor) as ActorContext;
 
@@ -54,9 +72,22 @@ const contextOf = (actor: Actor): ActorContext => contexts.get(actor) as ActorCo
  * A field that you add to `state` gets its initial value in existing actors. For other changes, declare the static
  * fields `stateVersion` and `migrations` (see `ActorClass`).
  *
+ * The type parameter is the type of the events that `emit` takes and that `Actors.events` yields.
+ *
  * The model is that of Orleans (Bernstein et al., MSR-TR-2014-41) and of Cloudflare's Durable Objects.
  */
-export abstract class Actor {
+export abstract class Actor<Event = unknown> {
+  /**
+   * - `this.attempt` counts the runs of a message, a task or a timer, starting at 1.
+   * - `await this.saveProgress(value)` stores how far a task has come, together with the events that it has emitted.
+   * - `this.progress` is the value that the task has saved last, or undefined.
+   *
+   * They are typed loosely, so that a subclass may have members of these names. For an exact type, write
+   * `declare progress: number | undefined` in the subclass.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- See above.
+  [member: `${RunMember}${string}`]: any;
+
   /** The key that callers pass to `get`. */
   readonly key: string;
 
@@ -86,20 +117,20 @@ export abstract class Actor {
   }
 
   /**
-   * Sets a durable timer that calls `method` with `args` after `delayMs`, and replaces a timer of the same name. The
-   * timer runs at least once, also if the actor sleeps or all nodes restart. If the method throws, it is retried after
-   * one second, and the delay doubles up to ten minutes.
+   * Sets a durable timer that calls `method` with `args` after a number of milliseconds or at a `Date`, and replaces a
+   * timer of the same name. The timer runs at least once, also if the actor sleeps or all nodes restart. If the method
+   * throws, it is retried after about one second, and the delay doubles up to ten minutes.
    *
    * @throws `invalid_value`
    */
   protected after<M extends string, Args extends readonly unknown[]>(
     this: Actor & Record<NoInfer<M>, (...args: Args) => unknown>,
     name: string,
-    delayMs: number,
+    when: number | Date,
     method: M,
     ...args: Args
   ): void {
-    contextOf(this).setTimer(name, delayMs, method, args);
+    contextOf(this).setTimer(name, when, method, args);
   }
 
   /** Cancels a timer, and returns whether it was set. */
@@ -154,13 +185,17 @@ export abstract class Actor {
   // oxlint-disable-next-line typescript/unified-signatures -- Two overloads let a subclass have its own `send`.
   protected send<Args extends [actors: Receivers, key: string, options: ActorMessageOptions]>(
     ...args: Args
-  ): MessagesTo<Args[0]>;
+  ): MessagesTo<Args[0], Args[2]>;
   protected send(to: Receivers, key: string, options: ActorMessageOptions = {}): unknown {
     return contextOf(this).sender(to, key, options);
   }
 
-  /** Appends an event to the actor's log when the running call commits. See `Actors.events`. @throws `invalid_value` */
-  protected emit(event: unknown): void {
+  /**
+   * Appends an event to the actor's log when the running call commits, or at once in a task. See `Actors.events`.
+   *
+   * @throws `invalid_value`, and `aborted` in a task whose signal has aborted
+   */
+  protected emit(event: Event): void {
     contextOf(this).emit(event);
   }
 
@@ -170,12 +205,22 @@ export abstract class Actor {
   }
 }
 
+for (const name of RUN_MEMBERS)
+  Object.defineProperty(Actor.prototype, name, {
+    get(this: Actor) {
+      return contexts.get(this)?.runMember(name);
+    },
+    set(this: Actor, value: unknown) {
+      Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
+    },
+  });
+
 /** By version, the function that returns a state of that version for a state of the version before it. */
 export type ActorMigrations = Readonly<Record<number, (state: never) => unknown>>;
 
-/** A subclass of `Actor` whose constructor takes no arguments. */
-export interface ActorClass<A extends Actor = Actor> {
-  new (): A;
+/** A subclass of `Actor`. Its constructor takes no arguments, unless the option `create` supplies them. */
+export interface ActorClass<A extends Actor = Actor, Args extends readonly unknown[] = []> {
+  new (...args: Args): A;
   /** The version of the shape of `state`. An actor runs only on instances that know its version. Default: 1. */
   readonly stateVersion?: number;
   /** One migration for each version from 2 to `stateVersion`. */
@@ -185,13 +230,18 @@ export interface ActorClass<A extends Actor = Actor> {
 /** The type of an actor's field `state`. */
 export type ActorState<A> = A extends { state: infer State } ? State : undefined;
 
+/** The type of the events of an actor. */
+export type ActorEventOf<A> = A extends Actor<infer Event> ? Event : unknown;
+
 /** The public methods of an actor. Each returns a promise. */
 export type ActorStub<A> = {
   readonly [
     Name in keyof A as Name extends (typeof RESERVED_NAMES)[number] | symbol
       ? never
-      : A[Name] extends (...args: never) => unknown
-        ? Name
+      : `${RunMember}?` & Name extends never
+        ? A[Name] extends (...args: never) => unknown
+          ? Name
+          : never
         : never
   ]: A[Name] extends (...args: infer Args) => infer Result ? (...args: Args) => Promise<Awaited<Result>> : never;
 };
@@ -203,6 +253,13 @@ export type ActorSender<A> = {
     : never;
 };
 
+/** The public methods of an actor, as messages that can be followed. Each resolves when its message is stored. */
+export type ActorFollowedSender<A> = {
+  readonly [Name in keyof ActorStub<A>]: ActorStub<A>[Name] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<SentMessage<Awaited<Result>>>
+    : never;
+};
+
 /** What `actors` returns. @inline */
 interface Receivers {
   /** See `Actors.send`. */
@@ -210,11 +267,11 @@ interface Receivers {
 }
 
 /** The public methods of an actor, as messages that commit with the running call. @inline */
-type MessagesTo<To> =
+type MessagesTo<To, Options = object> =
   To extends Record<'send', (key: string) => infer Sender>
     ? {
         readonly [Name in keyof Sender]: Sender[Name] extends (...args: infer Args) => unknown
-          ? (...args: Args) => void
+          ? (...args: Args) => Options extends { follow: true } ? SentMessage : void
           : never;
       }
     : // oxlint-disable-next-line typescript/no-explicit-any -- A method `send` of a subclass may return anything.
@@ -231,7 +288,7 @@ const RESERVED_NAMES: readonly ['constructor', 'onActivate', 'state', 'then'] = 
 ];
 
 /** Whenever the constructor reads `state`, the field is replaced with the result of `lend`. */
-export function construct(Class: ActorClass, context: ActorContext, lend?: (state: unknown) => unknown): Actor {
+export function construct(create: () => Actor, context: ActorContext, lend?: (state: unknown) => unknown): Actor {
   const traps: ProxyHandler<Actor> = {};
   if (lend !== undefined)
     traps.get = (target, name, actor): unknown => {
@@ -240,7 +297,15 @@ export function construct(Class: ActorClass, context: ActorContext, lend?: (stat
     };
   constructing = { context, traps };
   try {
-    return new Class();
+    const actor = create();
+    const isNew = contexts.get(actor) === context && (constructing as unknown) === null;
+    assertArgument(
+      'actors',
+      'options.create',
+      isNew,
+      'a function that returns a new object of the class, without await',
+    );
+    return actor;
   } finally {
     constructing = null;
     delete traps.get;
@@ -248,7 +313,7 @@ export function construct(Class: ActorClass, context: ActorContext, lend?: (stat
 }
 
 /** The methods that callers and timers can reach: those of the class and of its ancestors below `Actor`. */
-export function methodsOf(Class: ActorClass): Set<string> {
+export function methodsOf(Class: ActorClass<Actor, never>): Set<string> {
   const methods = new Set<string>();
   for (let owner = Class.prototype as object; owner !== Actor.prototype; owner = Object.getPrototypeOf(owner) as object)
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner)))

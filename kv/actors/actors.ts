@@ -13,13 +13,24 @@ import { isServiceExpected, noServiceError } from '../coordination/lock-server/c
 import { registersAt } from '../coordination/registers.ts';
 import { ignoreStoreError } from '../coordination/retry.ts';
 import { unwrapChecked, encodeValue } from '../key.ts';
-import type { Actor, ActorClass, ActorSender, ActorState, ActorStub } from './actor.ts';
+import type {
+  Actor,
+  ActorClass,
+  ActorEventOf,
+  ActorFollowedSender,
+  ActorSender,
+  ActorState,
+  ActorStub,
+  SentMessage,
+} from './actor.ts';
 import { labelOf, assertActorKey } from './address.ts';
 import { OPEN, PID, PROBE, REPAIR, CALL_MS_MAX } from './call.ts';
 import { probeWhileAwaited, PROBE_MS } from './calls/cycles.ts';
 import { channelAt } from './client/channel.ts';
 import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './client/events.ts';
+import { awaitResult, followedOf, readStatus, type MessageStatus } from './client/follow.ts';
 import { listing, type Listing } from './client/listing.ts';
+import { eraseActor, setPaused } from './client/logs.ts';
 import { createSender, registerReceivers, type Receivers } from './client/send.ts';
 import { listKeys, readHead, scanStates, stateIn, type ActorKeysOptions } from './client/stored-actors.ts';
 import { createStub } from './client/stub.ts';
@@ -27,14 +38,8 @@ import { watchActor } from './client/watch-view.ts';
 import { superviseHost, type LocalType } from './hosting/host.ts';
 import type { Repair } from './hosting/repair.ts';
 import { listParked, type ParkedMessage } from './messages/parked.ts';
-import {
-  assertCallOptions,
-  define,
-  type ActorCallOptions,
-  type ActorSendOptions,
-  type ActorsOptions,
-  type Definition,
-} from './options.ts';
+import { define, type Definition } from './definition.ts';
+import { assertCallOptions, type ActorCallOptions, type ActorSendOptions, type ActorsOptions } from './options.ts';
 import { ClassProfile } from './state/profile.ts';
 import { transactionInContext, type Probe } from './state/transaction.ts';
 import { traceRequest } from './tracing.ts';
@@ -56,6 +61,8 @@ export interface Actors<A extends Actor> {
    * @throws `invalid_value`
    */
   get(key: string, options?: ActorCallOptions): ActorStub<A>;
+  /** Like `send` without `follow`, but each method resolves to a `SentMessage`. */
+  send(key: string, options: ActorSendOptions & { readonly follow: true }): ActorFollowedSender<A>;
   /**
    * Returns a stub whose methods are messages. A message runs later, changes the actor exactly once, and follows the
    * earlier messages of its sender. If the method throws, it is retried and in the end parked.
@@ -69,6 +76,28 @@ export interface Actors<A extends Actor> {
    * @throws `invalid_value`
    */
   send(key: string, options?: ActorSendOptions): ActorSender<A>;
+  /** Reads the status of a message that was sent with `follow`. Rejects with `no_quorum` and `key_reused`. */
+  status<Result>(message: SentMessage<Result>): Promise<MessageStatus<Result>>;
+  /**
+   * Waits for a message that was sent with `follow`, through its retries, and resolves to the result of its method. It
+   * rejects with the method's error if the message is parked, with `aborted` if it was canceled or `signal` aborts, and
+   * with `too_old` if its status is `unknown`.
+   */
+  result<Result>(message: SentMessage<Result>, options?: { readonly signal?: AbortSignal }): Promise<Result>;
+  /**
+   * Deletes a message that was sent with `follow`, and frees its idempotency key. A running task has its signal
+   * aborted. Resolves to false if the message has ended, or is running and is not a task. Rejects like a call.
+   */
+  cancel(message: SentMessage): Promise<boolean>;
+  /**
+   * Deletes all that an actor has stored: state, rows, timers, messages, events and results. It aborts the actor's
+   * tasks, and no earlier message takes effect afterward. Rejects like a call, and may then be repeated.
+   */
+  erase(key: string): Promise<void>;
+  /** Keeps all instances from starting messages, tasks and timers of the type. Calls and sends continue. */
+  pause(): Promise<void>;
+  /** Ends a `pause`. Both reject with `no_quorum`. */
+  resume(): Promise<void>;
   /** Lists the parked messages of all actors of the type, or of one. It activates nothing. Rejects with `no_quorum`. */
   parked(key?: string): Listing<ParkedMessage>;
   /** Gives a parked message all its attempts again. Resolves to false if it is not parked. Rejects like a call. */
@@ -79,7 +108,7 @@ export interface Actors<A extends Actor> {
    * Yields the events that the actor has emitted, each once and in order, and then waits for more. It rejects with
    * `cursor_too_old` if an event is no longer kept. Otherwise it ends like `watch`.
    */
-  events<Event = unknown>(key: string, options?: ActorEventsOptions): AsyncGenerator<ActorEvent<Event>, void>;
+  events<Event = ActorEventOf<A>>(key: string, options?: ActorEventsOptions): AsyncGenerator<ActorEvent<Event>, void>;
   /** Reads the committed state without activating the actor. It is undefined if the actor has stored nothing. */
   peek(key: string): Promise<ActorState<A> | undefined>;
   /** Like `peek`, with the cursor of the same moment. `events` after that cursor yields exactly the later events. */
@@ -100,6 +129,9 @@ export interface Actors<A extends Actor> {
   /** Activates the actor and resolves to its process, which exits when it sleeps or moves. Rejects like a call. */
   pid(key: string, options?: Pick<ActorCallOptions, 'signal' | 'timeoutMs'>): Promise<Pid>;
 }
+
+/** @inline */
+type OptionsOf<A extends Actor> = ActorsOptions<keyof ActorStub<A> & string, A>;
 
 interface Registration extends LocalType {
   supervisor: Pid | null;
@@ -127,28 +159,39 @@ const registrationsAt: WeakMap<Scheduler, Map<string, Registration>> = new WeakM
  * ```
  *
  * The type name has 1 to 255 characters. It is part of the stored data, and the class name is not. The state and timers
- * of an actor may take up to 256 KiB.
+ * of an actor may take up to 256 KiB. A class whose constructor has parameters needs the option `create`.
  *
  * @throws `invalid_value`
  */
-export function actors<A extends Actor>(
-  type: string,
-  Class: ActorClass<A>,
-  options: ActorsOptions<keyof ActorStub<NoInfer<A>> & string> = {},
+export function actors<A extends Actor, Args extends readonly unknown[] = []>(
+  name: string,
+  Class: ActorClass<A, Args>,
+  ...rest: [] extends Args
+    ? [options?: OptionsOf<NoInfer<A>>]
+    : [options: OptionsOf<NoInfer<A>> & { readonly create: () => NoInfer<A> }]
 ): Actors<A> {
-  const definition = define(type, Class, options);
+  const [options = {}] = rest;
+  const definition = define(name, Class, options);
+  const { type } = definition;
   const at = runningScheduler();
   if (currentSelf() === undefined) definitions.set(type, definition);
   if (at !== null) register(at, definition);
   const receivers: Receivers = { definition, prepare: (on) => registrationOf(on, definition) };
   const handle: Actors<A> = {
-    type,
+    type: name,
     get: (key, callOptions = {}) => createCaller(definition, key, callOptions) as ActorStub<A>,
-    send: (key, sendOptions = {}) => createSender(receivers, key, sendOptions) as ActorSender<A>,
+    send: (key: string, sendOptions: ActorSendOptions = {}) => createSender(receivers, key, sendOptions) as never,
+    status: (message) =>
+      admit(async () => readStatus(currentScheduler(), followedOf(type, `${name}.status`, message))) as never,
+    result: (message, resultOptions = {}) => ownPromise(result(type, message, resultOptions)) as never,
+    cancel: (message) => ownPromise(cancel(definition, message)),
+    erase: (key) => ownPromise(erase(definition, key)),
+    pause: () => admit(() => setPaused(currentScheduler(), type, true)),
+    resume: () => admit(() => setPaused(currentScheduler(), type, false)),
     parked: (key) =>
       listing(() => {
         if (key !== undefined) assertActorKey(`${type}.parked`, key);
-        return (on) => listParked(channelAt(on, type).committed, key);
+        return (on) => listParked(channelAt(on, type).committed, key, definition.methods);
       }),
     retry: (message) => ownPromise(unpark(definition, 'retry', message)),
     discard: (message) => ownPromise(unpark(definition, 'discard', message)),
@@ -208,6 +251,26 @@ async function unpark(
   assertActorKey(operation, key);
   const repair: Repair = { kind: action, id: id.trim().toLowerCase() };
   return (await call(definition, key, REPAIR, [repair], {})) as boolean;
+}
+
+async function result(type: string, message: SentMessage, options: Pick<ActorCallOptions, 'signal'>): Promise<unknown> {
+  assertValidOptions(`${type}.result`, options, SIGNAL_ONLY);
+  return awaitResult(currentScheduler(), followedOf(type, `${type}.result`, message), options.signal);
+}
+
+async function cancel(definition: Definition, message: SentMessage): Promise<boolean> {
+  const [at, followed] = [currentScheduler(), followedOf(definition.type, `${definition.type}.cancel`, message)];
+  const repair: Repair = { kind: 'cancel', row: followed.row, args: followed.args };
+  const { status } = await readStatus(at, followed);
+  const isOpen = status === 'waiting' || status === 'running' || status === 'parked';
+  return isOpen && ((await call(definition, followed.key, REPAIR, [repair], {})) as boolean);
+}
+
+async function erase(definition: Definition, key: string): Promise<void> {
+  assertActorKey(`${definition.type}.erase`, key);
+  await eraseActor(currentScheduler(), { type: definition.type, key }, () =>
+    call(definition, key, REPAIR, [{ kind: 'erase' } satisfies Repair], { timeoutMs: CALL_MS_MAX }),
+  );
 }
 
 async function pidOf(definition: Definition, key: string, options: ActorCallOptions): Promise<Pid> {

@@ -116,6 +116,23 @@ export const ACTOR_ERRORS = {
     '<actor> cannot be migrated, because the store has lost some of its rows. Restore a backup into a new store.',
   ],
   actor_interrupted: ['stopped', 'The process of <actor> was killed while this method was running.'],
+  actor_task_ended: [
+    'aborted',
+    'This attempt of the task <call> has ended, so it can store nothing more. Stop the task when this.signal aborts.',
+  ],
+  actor_task_too_fast: [
+    'overloaded',
+    '<call> has emitted more than <limit> bytes that are not durable yet. Await this.saveProgress now and then.',
+  ],
+  actor_message_canceled: ['aborted', 'The message to <actor> was canceled or discarded.'],
+  actor_message_unknown: [
+    'too_old',
+    '<actor> knows no such message. Its result has expired, the actor was erased, or its transaction has not committed.',
+  ],
+  actor_host_silent: [
+    'timeout',
+    'The host of <type> on <node> has a lease, but does not answer. Stop that instance, and try again.',
+  ],
   actor_canceled: ['aborted', 'This method of <actor> was canceled, through no fault of its own.'],
   actor_crashed: [
     'crashed',

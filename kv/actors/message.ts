@@ -24,6 +24,14 @@ export interface Message {
   readonly awaitsDeployMs?: number | undefined;
   /** It has been a task, and has used up its idempotency key by that. */
   readonly isStarted?: true | undefined;
+  /** Its sender follows it, through the row of its idempotency key (storage/idempotency.ts). */
+  readonly isFollowed?: true | undefined;
+  /** For a delayed message with an idempotency key, the system time of the send. */
+  readonly keyedMs?: number | undefined;
+  /** The encoded value that a task has saved. */
+  readonly progress?: string | undefined;
+  /** It is the `onParked` of another message. It waits among the tasks, because the inbox may be blocked. */
+  readonly isReaction?: true | undefined;
 }
 
 export interface Outgoing {
@@ -38,7 +46,19 @@ export type Parcel = readonly [position: string, key: string, isDelayed: boolean
 /** The ids of the streams of logs begin with this. Other streams have random ids in hexadecimal. */
 export const LOG_STREAM = 'L';
 
-const OPTIONAL = ['idempotencyKey', 'trace', 'attempts', 'retryMs', 'starts', 'awaitsDeployMs', 'isStarted'] as const;
+const OPTIONAL = [
+  'idempotencyKey',
+  'trace',
+  'attempts',
+  'retryMs',
+  'starts',
+  'awaitsDeployMs',
+  'isStarted',
+  'isFollowed',
+  'keyedMs',
+  'progress',
+  'isReaction',
+] as const;
 
 export function encodeMessage(message: Message): string {
   const { id, method, args, sentMs } = message;
@@ -50,12 +70,8 @@ export function encodeMessage(message: Message): string {
 
 export function messageIn(row: string): Message {
   const [id, method, args, rest] = fieldsIn(row, SORTABLE_BYTES) as [string, string, string, string | null];
-  const message = { id, method: textOfBytes(method), args, sentMs: sentMsIn(row) };
+  const message = { id, method: textOfBytes(method), args, sentMs: numberAt(row, 0) };
   return rest === null ? message : Object.assign(message, textToTerm(rest));
-}
-
-export function sentMsIn(row: string): number {
-  return numberAt(row, 0);
 }
 
 export function encodeParcel([position, key, isDelayed, message]: Parcel): string {

@@ -1,7 +1,9 @@
 /** The options of `actors` and of its stubs. An invalid option causes an `invalid_value` error that names it. */
+import { hasFields } from '../../runtime/internal.ts';
 import {
   assertValidOptions,
   BOOLEAN,
+  findInvalidOption,
   invalidOption,
   isPositive,
   POSITIVE_INTEGER,
@@ -9,15 +11,35 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../calls/options.ts';
-import { assertArgument } from '../coordination/error-messages.ts';
 import { isName } from '../key.ts';
 import { isString } from '../servers/shape.ts';
-import { Actor, methodsOf, type ActorClass, type ActorMessageOptions, type ActorMigrations } from './actor.ts';
+import type { Actor, ActorMessageOptions } from './actor.ts';
 import { CALL_MS_MAX } from './call.ts';
 import { isSqlRunner, type SqlRunner } from './transactions/sql-transaction.ts';
 
-/** The options of `actors`. They apply to this instance of the application. */
-export interface ActorsOptions<Method = never> {
+/** At most `limit` starts within any `perMs` milliseconds. */
+export interface ActorRate {
+  readonly limit: number;
+  readonly perMs: number;
+}
+
+/** What the option `retry` learns about a failure besides its error. */
+export interface ActorFailure {
+  /** The key of the actor. */
+  readonly key: string;
+  readonly method: string;
+  /** The number of the attempt that has failed, starting at 1. */
+  readonly attempt: number;
+}
+
+/** The options of `actors`. Give every instance of the application the same limits and groups. */
+export interface ActorsOptions<Method = never, A extends Actor = never> {
+  /** Creates the object of an actor, as in `() => new Mailer(smtp)`. It may be called several times for one actor. */
+  readonly create?: () => A;
+  /** The name that the type had when it first stored data. Its data stays under that name. */
+  readonly formerType?: string;
+  /** For each method that has been renamed, its first name. Messages, timers and idempotency keys keep that name. */
+  readonly formerMethods?: { readonly [Name in Method & string]?: string };
   /** An actor sleeps after this many milliseconds without a call, which frees its memory. Default: 60,000. */
   readonly idleMs?: number;
   /** The timeout of each call in milliseconds, up to 300,000. Default: 30,000, which is longer than a failover. */
@@ -35,9 +57,34 @@ export interface ActorsOptions<Method = never> {
   readonly readOnly?: readonly Method[];
   /** The most messages of this type that run at once on this instance, and likewise the most tasks. Default: 256. */
   readonly concurrency?: number;
+  /** The most messages and tasks of this type that run at once on all instances together. */
+  readonly globalConcurrency?: number;
+  /** How often messages and tasks of this type start on all instances together. Every attempt counts. */
+  readonly rate?: ActorRate;
+  /** Returns the group of an actor, such as its tenant. The groups take turns with their messages and tasks. */
+  readonly group?: (key: string) => string;
+  /** Like `globalConcurrency`, for each group. */
+  readonly groupConcurrency?: number;
+  /** Like `rate`, for each group. */
+  readonly groupRate?: ActorRate;
+  /** The methods to which the four limits above apply. Default: all. */
+  readonly limited?: readonly Method[];
+  /** How long one attempt of a task may take, in milliseconds, up to 7 days. Default: 300,000. */
+  readonly taskTimeoutMs?: number;
+  /**
+   * Decides what follows the failure of a message, a task or a timer: a pause in milliseconds, `'park'` for no further
+   * attempt, or undefined for the usual backoff. `attemptsMax` still applies.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- As in Promise.catch, the application knows its errors.
+  readonly retry?: (error: any, failure: ActorFailure) => number | 'park' | null | undefined;
+  /** A method that runs once with the `ParkedMessage` whenever a message, a task or a timer of its actor is parked. */
+  readonly onParked?: Method;
   /** How often a message runs before it is parked. Default: 10. */
   readonly attemptsMax?: number;
-  /** The pause after the first failure of a message. It doubles up to ten minutes. Default: 1,000. */
+  /**
+   * The pause after the first failure of a message. It doubles up to ten minutes, less a random part of up to a
+   * quarter. Default: 1,000.
+   */
   readonly retryMs?: number;
   /** Whether the later messages of an actor `wait` for a parked message, or `continue`. Default: `wait`. */
   readonly afterParking?: 'wait' | 'continue';
@@ -76,16 +123,6 @@ export interface ActorSendOptions extends ActorMessageOptions {
   readonly transaction?: SqlRunner;
 }
 
-/** An actor type as one call of `actors` has defined it. */
-export interface Definition extends Required<Omit<ActorsOptions, 'readOnly'>> {
-  readonly type: string;
-  readonly Class: ActorClass;
-  readonly methods: ReadonlySet<string>;
-  readonly readOnly: ReadonlySet<string>;
-  readonly stateVersion: number;
-  readonly migrations: ActorMigrations;
-}
-
 const TIMEOUT: OptionRule = [
   (ms) => isPositive(ms) && ms <= CALL_MS_MAX,
   `a positive number of milliseconds up to ${CALL_MS_MAX}`,
@@ -98,14 +135,42 @@ const IDEMPOTENCY_KEY: OptionRule = [
   (value) => typeof value === 'string' && value !== '' && value.length <= 4096,
   'a string of 1 to 4,096 characters',
 ];
-const TYPE_RULES: OptionRules = {
+const FUNCTION: OptionRule = [(value) => typeof value === 'function', 'a function'];
+const METHODS: OptionRule = [(names) => Array.isArray(names) && names.every(isString), 'an array of method names'];
+const RATE_RULES: OptionRules = { limit: POSITIVE_INTEGER, perMs: DURATION };
+const RATE: OptionRule = [
+  (rate) =>
+    findInvalidOption(rate, RATE_RULES) === null &&
+    Object.keys(RATE_RULES).every((name) => Reflect.get(rate as object, name) !== undefined),
+  'a positive integer and a time in milliseconds, as in { limit: 10, perMs: 1000 }',
+];
+const TASK_MS_MAX: number = 7 * 24 * 3_600_000;
+export const TYPE_RULES: OptionRules = {
+  create: FUNCTION,
+  formerType: [isName, 'a string of 1 to 255 characters'],
+  formerMethods: [
+    (names) => hasFields(names) && Object.values(names).every(isName),
+    "an object such as { newName: 'oldName' }",
+  ],
   idleMs: [isPositive, 'a positive number of milliseconds'],
   timeoutMs: TIMEOUT,
   queueMax: [isPositive, 'a positive number'],
   wakeupsPerSecond: [isPositive, 'a positive number'],
   host: BOOLEAN,
-  readOnly: [(names) => Array.isArray(names) && names.every(isString), 'an array of method names'],
+  readOnly: METHODS,
   concurrency: POSITIVE_INTEGER,
+  globalConcurrency: POSITIVE_INTEGER,
+  rate: RATE,
+  group: FUNCTION,
+  groupConcurrency: POSITIVE_INTEGER,
+  groupRate: RATE,
+  limited: METHODS,
+  taskTimeoutMs: [
+    (ms) => isPositive(ms) && ms <= TASK_MS_MAX,
+    `a positive number of milliseconds up to ${TASK_MS_MAX}`,
+  ],
+  retry: FUNCTION,
+  onParked: [isString, 'the name of a method'],
   attemptsMax: POSITIVE_INTEGER,
   retryMs: DURATION,
   afterParking: [(choice) => choice === 'wait' || choice === 'continue', "'wait' or 'continue'"],
@@ -113,25 +178,11 @@ const TYPE_RULES: OptionRules = {
   retentionMs: DURATION,
   eventsMax: POSITIVE_INTEGER,
 };
-const DEFAULTS: Omit<Required<ActorsOptions>, 'readOnly'> = {
-  idleMs: 60_000,
-  timeoutMs: 30_000,
-  queueMax: 1000,
-  wakeupsPerSecond: 1000,
-  host: true,
-  concurrency: 256,
-  attemptsMax: 10,
-  retryMs: 1000,
-  afterParking: 'wait',
-  backlogMax: 10_000,
-  retentionMs: 7 * 24 * 3_600_000,
-  eventsMax: 10_000,
-};
 export const DELAY: OptionRule = [
   (ms) => Number.isFinite(ms) && Number(ms) < 1e12,
   'a number of milliseconds from now, not a timestamp',
 ];
-export const MESSAGE_RULES: OptionRules = { delayMs: DELAY, idempotencyKey: IDEMPOTENCY_KEY };
+export const MESSAGE_RULES: OptionRules = { delayMs: DELAY, idempotencyKey: IDEMPOTENCY_KEY, follow: BOOLEAN };
 export const SEND_RULES: OptionRules = {
   ...MESSAGE_RULES,
   detached: BOOLEAN,
@@ -146,39 +197,6 @@ const CALL_RULES: OptionRules = {
   idempotencyKey: [(value) => isString(value) && value !== '', 'a string that is not empty'],
   firstSentAt: [Number.isFinite, 'a time in milliseconds since 1970'],
 };
-
-/** @throws `invalid_value` */
-export function define(type: string, Class: ActorClass, options: ActorsOptions<string>): Definition {
-  assertArgument('actors', 'type', isName(type), 'a string of 1 to 255 characters');
-  const isActor = typeof Class === 'function' && Class.prototype instanceof Actor;
-  assertArgument('actors', 'Class', isActor, 'a class that extends Actor');
-  assertValidOptions('actors', options, TYPE_RULES);
-  const methods = methodsOf(Class);
-  const { readOnly = [], ...settings } = options;
-  for (const name of readOnly)
-    assertArgument(
-      'actors',
-      'options.readOnly',
-      methods.has(name),
-      `an array of methods, and ${Class.name} has no method ${name}. Write ${name}() {}, and not ${name} = () => {}`,
-    );
-  const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => (value as unknown) !== undefined));
-  return { type, Class, methods, readOnly: new Set(readOnly), ...versionsOf(Class), ...DEFAULTS, ...given };
-}
-
-function versionsOf(Class: ActorClass): Pick<Definition, 'stateVersion' | 'migrations'> {
-  const { stateVersion = 1, migrations = {} } = Class;
-  const isVersion = Number.isSafeInteger(stateVersion) && stateVersion >= 1;
-  assertArgument('actors', `${Class.name}.stateVersion`, isVersion, 'a whole number, starting at 1');
-  const steps = Object(migrations) as ActorMigrations;
-  for (let version = 2; version <= stateVersion; version++) {
-    const expected = `a function that turns a state of version ${version - 1} into one of version ${version}`;
-    assertArgument('actors', `${Class.name}.migrations[${version}]`, typeof steps[version] === 'function', expected);
-  }
-  const isLatest = typeof steps[stateVersion + 1] !== 'function';
-  assertArgument('actors', `${Class.name}.stateVersion`, isLatest, 'the highest version in migrations');
-  return { stateVersion, migrations: steps };
-}
 
 /** @throws `invalid_value` */
 export function assertCallOptions(operation: string, options: ActorCallOptions): void {

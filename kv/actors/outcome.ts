@@ -28,6 +28,11 @@ export function failed(error: StoreError): Outcome {
   return FAILED + unwrapChecked('call', encodeValue(toSentError(error)));
 }
 
+/** The outcome of a failure, at a size that leaves room for its message in a row. */
+export function shortened(outcome: Outcome): Outcome {
+  return outcome.length > ERROR_BYTES_MAX ? threw(new Error(failureOf(outcome).detail.slice(0, 1000))) : outcome;
+}
+
 export function hasReturned(outcome: Outcome): boolean {
   return outcome[0] === RETURNED;
 }

@@ -29,6 +29,8 @@ export interface CoordinationLogFields {
   actor_host_blocked: { types: readonly string[]; limitMs: number };
   actor_stuck: { call: string; limitMs: number };
   actor_late_change: { actor: string; isKept: boolean };
+  actor_option_failed: { option: string; actor: string; detail: string };
+  actors_unhosted: { type: string };
   actor_repaired: { actor: string; action: string; by: string };
   actor_timer_failed: Failure & { call: string; timer: string; retryMs: number };
   actor_timer_parked: Failure & { call: string; timer: string; id: string; attempts: number; isSuspended: boolean };
@@ -60,6 +62,8 @@ type Migrated = Record<'actors' | 'rows' | 'messages' | 'deleted', number>;
 
 const migrated = (f: Migrated): string =>
   `${f.actors} actors, ${f.rows} rows and ${f.messages} messages, and has deleted ${f.deleted} old keys`;
+export const unhostedText = ({ type }: { type: string }): string =>
+  `Messages, tasks or timers of the actor type ${type} are overdue, because no instance hosts it. Register that type. If it was renamed, pass its first name as the option formerType.`;
 const withStack = ({ detail, stack }: Failure): string => [detail, ...stack].join('\n    ');
 
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
@@ -111,6 +115,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `The state of ${f.actor} was changed by a callback of a method that had returned. The change ${f.isKept ? 'is now part of the running call' : 'was discarded'}. Await the work in the method, or call the actor again.`,
   ),
+  actor_option_failed: error(
+    (f) => `The option ${f.option} failed for ${f.actor}, so its default was used: ${f.detail}`,
+  ),
+  actors_unhosted: error(unhostedText),
   actor_repaired: warn((f) => `${f.actor} was repaired by ${f.by}: ${f.action}.`),
   actor_timer_failed: warn(
     (f) => `${f.call} failed for timer ${f.timer} and is retried in ${f.retryMs} ms: ${withStack(f)}`,

@@ -2,6 +2,7 @@
 import type { Pid, Self } from '../../runtime/index.ts';
 import { innerOf, invalidArgument, onAbort, runProcess, type Scheduler } from '../../runtime/internal.ts';
 import { Supervisor, type ChildSpec } from '../../supervisors/index.ts';
+import { watchUnhosted } from '../actors/client/unhosted.ts';
 import { PaxosRegisters } from '../backends/paxos.ts';
 import { hostDefinedActors } from '../actors/actors.ts';
 import { installGlobalNames } from '../coordination/global-names.ts';
@@ -65,7 +66,9 @@ export async function startNames(at: Scheduler): Promise<void> {
       onAbort(supervisor.signal, installGlobalNames());
       return NamesServer.startLink(null, { self: supervisor, name: NAMES_SERVER });
     };
-    self.unlink(await Supervisor.startLink({ children: [{ id: NAMES_SERVER.name, start }] }, { self }));
+    const supervisor = await Supervisor.startLink({ children: [{ id: NAMES_SERVER.name, start }] }, { self });
+    self.unlink(supervisor);
+    watchUnhosted(at, (at.find(supervisor) as Self).signal);
   });
 }
 

@@ -4,7 +4,8 @@
  */
 import type { LocalNode } from '../../runtime/index.ts';
 import { membersIn, type ClusterStatus } from '../membership/status.ts';
-import { actorMetricsAt } from '../actors/hosting/host.ts';
+import { unhostedTypesAt } from '../actors/client/unhosted.ts';
+import { actorMetricsAt, pausedTypesAt } from '../actors/hosting/host.ts';
 import { proposerName } from '../bucket/names.ts';
 import type { BucketSpec } from './cluster-tree.ts';
 import { healthReason, type HealthReason } from './log-messages.ts';
@@ -60,8 +61,12 @@ export function explainRestarting(node: LocalNode, buckets: readonly BucketSpec[
 }
 
 /** The node stays ready, because no other instance would do better. */
-export function explainBlockedActors(node: LocalNode): HealthReason[] {
-  return actorMetricsAt(node.scheduler)
-    .filter(({ blockedActors }) => blockedActors > 0)
-    .map(({ type, blockedActors: count }) => healthReason({ code: 'actors_blocked', type, count }));
+export function explainWaitingActors({ scheduler }: LocalNode): HealthReason[] {
+  return [
+    ...actorMetricsAt(scheduler)
+      .filter(({ blockedActors }) => blockedActors > 0)
+      .map(({ type, blockedActors: count }) => healthReason({ code: 'actors_blocked', type, count })),
+    ...pausedTypesAt(scheduler).map((type) => healthReason({ code: 'actors_paused', type })),
+    ...unhostedTypesAt(scheduler).map((type) => healthReason({ code: 'actors_unhosted', type })),
+  ];
 }

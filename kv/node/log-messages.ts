@@ -1,5 +1,6 @@
 /** The level and text of every log line and health reason of a node, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
+import { unhostedText } from '../coordination/log-messages.ts';
 import {
   CONDITIONS,
   labelled,
@@ -51,6 +52,8 @@ export interface HealthReasonFields extends StoreFailureFields, ConditionFields 
   store_thread_blocked: Blocked;
   bucket_restarting: { bucket: string };
   actors_blocked: { type: string; count: number };
+  actors_unhosted: { type: string };
+  actors_paused: { type: string };
 }
 
 export type NodeLogEvent = EventOf<NodeLogFields>;
@@ -147,4 +150,6 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
   actors_blocked: warn(
     (f) => `Parked messages block ${f.count} of the actors of type ${f.type}. Retry or discard them.`,
   ),
+  actors_unhosted: warn(unhostedText),
+  actors_paused: warn((f) => `The actor type ${f.type} is paused, so its messages, tasks and timers wait. Resume it.`),
 };

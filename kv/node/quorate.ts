@@ -31,7 +31,7 @@ import { CLUSTER_EVENTS, followCluster, type ClusterEvents } from './cluster.ts'
 import { startNames } from './coordination.ts';
 import { runDiscovery, type Finder } from './discovery.ts';
 import { nodeError } from './error-messages.ts';
-import { explainBlockedActors, explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
+import { explainWaitingActors, explainRestarting, servingUntil, STARTING, type Health } from './health.ts';
 import { healthReason, NODE_LOG, type HealthReason, type Log } from './log-messages.ts';
 import { metricsText } from './metric-families.ts';
 import { Meter, type Metrics, type Reader } from './metrics.ts';
@@ -252,7 +252,7 @@ export class RunningQuorate implements Quorate {
       live: this.#store.isLive,
       started: this.#wasReady,
       ready: this.#stopped === null && this.#wasReady && this.#isServing(),
-      waits: [...waits, ...this.#explainBuckets(), ...explainBlockedActors(this.node)],
+      waits: [...waits, ...this.#explainBuckets(), ...explainWaitingActors(this.node)],
       ...(this.status?.links && { links: this.status.links }),
     };
   }

@@ -51,8 +51,6 @@ export class OwnedRows implements RowSource, ApplierHost {
   readonly #groups: Group[] = [emptyGroup()];
   readonly #reads = new Set<Promise<unknown>>();
   #isCommitting = false;
-  #isCleared = false;
-  #clearing: Promise<void> | null = null;
   #idle: TimerHandle | null = null;
 
   /** The log must be open, and `inherited` must be applied before the first change. */
@@ -88,6 +86,11 @@ export class OwnedRows implements RowSource, ApplierHost {
   get(key: string): string | null | Promise<string | null> {
     const row = this.#unapplied.get(key);
     return row === undefined ? this.#read(() => this.#stored.get(key, this.#store.voided)) : row.value;
+  }
+
+  /** The value of a row that has not been applied since its latest change, or undefined. */
+  peek(key: string): string | null | undefined {
+    return this.#unapplied.get(key)?.value;
   }
 
   /** The rows as they are at the call, however long it takes. */
@@ -139,14 +142,11 @@ export class OwnedRows implements RowSource, ApplierHost {
     await this.#applier.applyAll();
   }
 
-  /** Applies everything, and leaves no values in the log unless there have been further changes. */
+  /** Applies all changes so far, and removes them from the log. */
   async clear(): Promise<void> {
     await this.whenApplied();
-    if (this.#isCommitting || this.#isCleared || this.#log.header.from !== this.#log.next)
-      return this.#clearing ?? undefined;
-    this.#isCleared = true;
-    await (this.#clearing = this.#log.clear());
-    this.#clearing = null;
+    await this.#log.clear();
+    await this.whenDurable();
   }
 
   whenRead(): Promise<unknown> {
@@ -189,7 +189,6 @@ export class OwnedRows implements RowSource, ApplierHost {
     do {
       // The callers that have just been answered get their next calls into the same group.
       await afterTurn(env);
-      if (this.#clearing !== null) await this.#clearing;
       if (groups.length === 1) this.#close();
       await this.#commit(groups[0] as Group);
     } while (groups.length > 1 || this.#open.bytes > 0);
@@ -202,7 +201,6 @@ export class OwnedRows implements RowSource, ApplierHost {
     if (changes.length > 0) {
       const [entry, entries] = [log.next, encodeCommit(log.next, log.header.epoch, changes)];
       assert(entries.length <= SLOTS, 'A commit is larger than its log.');
-      this.#isCleared = false;
       while (!applier.hasRoom(entries.length)) await applier.applyOlder();
       for (const one of entries) await log.append(one);
       this.#onCommitted(entry, rows, changes);

@@ -27,8 +27,9 @@ export class RedoLog {
   readonly #epoch: number;
   #headerVersion = 0;
   readonly #versions: number[] = [];
-  /** The indexes of the slots that hold an entry. */
-  readonly #used = new Set<number>();
+  /** By index, the entry that a slot holds, and the write that empties a slot. */
+  readonly #used = new Map<number, number>();
+  readonly #clearing = new Map<number, Promise<void>>();
 
   constructor(store: LogStore, number: number, epoch: number) {
     this.#store = store;
@@ -64,8 +65,12 @@ export class RedoLog {
   /** Appends must not overlap. */
   async append(entry: string): Promise<void> {
     assert(this.freeSlots > 0);
-    await this.#writeSlot(this.next, entry);
-    this.#used.add(this.next++ % SLOTS);
+    const index = this.next % SLOTS;
+    const clearing = this.#clearing.get(index);
+    this.#used.set(index, this.next);
+    if (clearing !== undefined) await clearing;
+    await this.#writeSlot(index, entry);
+    this.next += 1;
   }
 
   /** Confirms the previous batch, and begins the next one. Announcements must not overlap. */
@@ -75,11 +80,17 @@ export class RedoLog {
     this.header = header;
   }
 
-  /** Removes the entries, which must all have been applied. It must not overlap with an append. */
+  /** Removes the entries that the header has passed, except one that an append is overwriting. */
   async clear(): Promise<void> {
-    assert.equal(this.header.from, this.next);
-    await Promise.all(Array.from(this.#used, (index) => this.#writeSlot(index, emptySlot(this.#epoch))));
-    this.#used.clear();
+    for (const [index, entry] of this.#used) {
+      if (entry >= this.header.from) continue;
+      this.#used.delete(index);
+      this.#clearing.set(
+        index,
+        this.#writeSlot(index, emptySlot(this.#epoch)).then(() => void this.#clearing.delete(index)),
+      );
+    }
+    await Promise.all(this.#clearing.values());
   }
 
   async #takeHeader(): Promise<void> {
@@ -107,7 +118,7 @@ export class RedoLog {
       this.next = endOfLog(slots, this.header.from);
       for (let index = 0; index < SLOTS; index++) {
         this.#versions[index] = slots[index]?.version ?? 0;
-        if (entryIn(slots[index]) > 0) this.#used.add(index);
+        if (entryIn(slots[index]) > 0) this.#used.set(index, entryIn(slots[index]));
       }
       // The former owner would first have to write the header.
       if (this.freeSlots === 0) return;
@@ -119,8 +130,7 @@ export class RedoLog {
     }
   }
 
-  async #writeSlot(entry: number, bytes: string): Promise<void> {
-    const index = entry % SLOTS;
+  async #writeSlot(index: number, bytes: string): Promise<void> {
     this.#versions[index] = await this.#swap(this.#keys.slotOf(index), this.#versions[index] as number, bytes);
   }
 

@@ -30,6 +30,8 @@ export interface ShardMap {
   readonly crashed: readonly number[];
   /** The stamps of the batches that former owners may still be writing. */
   readonly voided: readonly string[];
+  /** The owners start no stored work. Any thread may change this. */
+  readonly isPaused?: boolean;
 }
 
 export const ALL_SHARDS: readonly number[] = Array.from({ length: ACTOR_SHARDS }, (_, shard) => shard);

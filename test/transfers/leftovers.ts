@@ -14,7 +14,8 @@ import {
   storagePrefix,
   tagOf,
 } from '../../kv/actors/storage/row-keys.ts';
-import { ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
+import type { RowQueue } from '../../kv/actors/storage/row-queue.ts';
+import { SCHEDULES, ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
 import type { Registers } from '../../kv/backends/registers.ts';
 import { shardOfActor } from '../../kv/coordination/placement/choice.ts';
 import { ALL_KEYS } from '../../kv/order.ts';
@@ -92,7 +93,9 @@ class Audit {
   }
 
   checkShard(shard: number, row: string | undefined): void {
-    const { counts, schedules, taken } = new ShardRecord({} as OwnedRows, shard, row);
+    const record = new ShardRecord({} as OwnedRows, shard, row);
+    const { counts, taken } = record;
+    const schedules = Object.values(SCHEDULES).map((schedule) => record.find(schedule, '') as RowQueue);
     const sums = this.#sumsOf(shard);
     this.shards.delete(shard);
     this.#compare(`the counts of shard ${shard}`, counts, sums.counts);
@@ -105,7 +108,7 @@ class Audit {
   }
 
   #sumsOf(shard: number): { readonly counts: Counts; readonly times: number[][] } {
-    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: [[], [], [], []] };
+    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: Object.values(SCHEDULES).map(() => []) };
     this.shards.set(shard, sums);
     return sums;
   }

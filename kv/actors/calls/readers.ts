@@ -35,18 +35,20 @@ function read(
 ): Promise<Outcome> {
   const { instance, self } = runner;
   const [ending, rows] = [new AbortController(), storage.snapshot()];
+  const limit = invocation.stored === undefined ? CALL_MS_MAX : instance.profile.definition.taskTimeoutMs;
   const run = instance.prepareRead(invocation, rows, ending.signal);
   return new Promise<Outcome>((resolve) => {
     const finish = (outcome: Outcome): void => {
       at.timers.drop(watchdog);
       for (const unlisten of listeners) unlisten();
       storage.snapshots.delete(rows);
+      invocation.stored?.task?.end();
       resolve(outcome);
     };
     const interrupt = (outcome: Outcome): void => (finish(outcome), ending.abort());
-    const watchdog = at.timers.add(CALL_MS_MAX, () => {
+    const watchdog = at.timers.add(limit, () => {
       const call = `${instance.label}.${invocation.method}`;
-      interrupt(failed(actorError('actor_method_stuck', 'unknown', { call, limit: CALL_MS_MAX })));
+      interrupt(failed(actorError('actor_method_stuck', 'unknown', { call, limit })));
     });
     const listeners = [self.signal, signal].map((one) => onAbort(one, () => interrupt(runner.interrupted())));
     const start = (): void =>

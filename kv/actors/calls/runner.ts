@@ -12,8 +12,8 @@ import { actorError } from '../error-messages.ts';
 import type { Message } from '../message.ts';
 import { failed, hasReturned, returned, type Outcome } from '../outcome.ts';
 import type { ActorInstance, Finish, Invocation } from '../state/instance.ts';
+import type { StoredRun } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import { IdempotencyKeys } from './idempotency.ts';
 
 const NO_PATH: Invocation['path'] = [];
 
@@ -24,7 +24,6 @@ export class Runner {
   messageId: string | null = null;
   readonly #at: Scheduler;
   readonly #record: ActorRecord;
-  #keys: IdempotencyKeys | null = null;
   /** Ends the invocation that is waiting. */
   #interrupt: ((outcome: Outcome) => void) | null = null;
   #isPreparing = false;
@@ -37,10 +36,6 @@ export class Runner {
     this.instance = instance;
     this.#record = record;
     self.onEnd = () => (host.alive ? this.#interrupt?.(this.interrupted()) : instance.abandon());
-  }
-
-  get keys(): IdempotencyKeys {
-    return (this.#keys ??= new IdempotencyKeys(this.#record, this.instance.profile.definition.retentionMs));
   }
 
   /** Rolls back the running method, and ends the process. */
@@ -74,26 +69,32 @@ export class Runner {
     return known ?? { kind: 'forgotten', forgottenMs: results.forgottenMs };
   }
 
-  /** Runs a message, unless its idempotency key has been used. `start` takes the place of running the method. */
-  deliver(message: Message, finish: Finish<void>, start?: () => void): void | Promise<void> {
+  /**
+   * Runs a message, unless its idempotency key has been used. A function takes the place of the run and of `finish`.
+   */
+  deliver(message: Message, run: StoredRun | (() => void), finish: Finish<void>): void | Promise<void> {
     this.messageId = message.id;
     const end = (outcome: Outcome): void => ((this.messageId = null), finish(outcome));
     return this.#unlessKeyUsed(message, end, (keyed) =>
-      start === undefined ? this.invoke(this.invocationOf(message), keyed) : (start(), keyed(returned('', undefined))),
+      typeof run === 'function'
+        ? ((this.messageId = null), run())
+        : this.invoke(this.invocationOf(message, run), keyed),
     );
   }
 
-  invocationOf(request: ActorCall | Message): Invocation {
+  invocationOf(request: ActorCall | Message, stored?: StoredRun): Invocation {
     const { method, args, idempotencyKey, trace } = request;
     const isMessage = 'id' in request;
     const id = idempotencyKey ?? (isMessage ? request.id : `${request.session}.${request.number}`);
     const path = isMessage ? NO_PATH : (request.path ?? NO_PATH);
-    return { callId: `${this.instance.label}.${method}/${id}`, method, args, trace, isMessage, path };
+    return { callId: `${this.instance.label}.${method}/${id}`, method, args, trace, isMessage, path, stored };
   }
 
   /** Creates the actor's object if there is none. The result is null, or the outcome of a failure. */
   open(invocation: Invocation): Outcome | null | Promise<Outcome | null> {
-    return this.invoke({ ...invocation, method: OPEN }, (outcome) => (hasReturned(outcome) ? null : outcome));
+    return this.invoke({ ...invocation, method: OPEN, stored: undefined }, (outcome) =>
+      hasReturned(outcome) ? null : outcome,
+    );
   }
 
   /**
@@ -169,13 +170,16 @@ export class Runner {
     finish: Finish<T>,
     run: (finish: Finish<T>) => T | Promise<T>,
   ): T | Promise<T> {
-    if (request.idempotencyKey === undefined || 'isStarted' in request) return run(finish);
-    const { env } = this.#at;
-    const sentMs = 'id' in request ? request.sentMs : env.systemTime();
-    return this.keys.check(request, `${this.instance.label}.${request.method}`, sentMs, (known, hasWaited) => {
+    if (request.idempotencyKey === undefined) return run(finish);
+    const { keys } = this.#record;
+    const runAndComplete = (complete: (outcome: Outcome) => void): T | Promise<T> =>
+      run((outcome) => (hasReturned(outcome) && complete(outcome), finish(outcome)));
+    if ('id' in request && request.isStarted === true)
+      return runAndComplete((outcome) => keys.complete(request, outcome));
+    return keys.check(request, `${this.instance.label}.${request.method}`, (known, hasWaited) => {
       if (typeof known === 'string') return finish(known);
       if (hasWaited) this.instance.undoLateChanges();
-      return run((outcome) => (hasReturned(outcome) && known(outcome, env.systemTime()), finish(outcome)));
+      return runAndComplete(known);
     });
   }
 

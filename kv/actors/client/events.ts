@@ -95,7 +95,7 @@ async function* stream(
   const [, givenDigest, givenNumber] = CURSOR.exec(after) ?? [];
   let cursor: Cursor | null = givenDigest === undefined ? null : [givenDigest, Number(givenNumber)];
   let hasWaited = false;
-  for await (const head of channelAt(at, address.type).feeds.watch(address.key, signal)) {
+  for await (const { head } of channelAt(at, address.type).feeds.watch(address.key, signal)) {
     const [digest, first = 1, next = 1] = head?.notes.events ?? [];
     // In a log that begins while the subscriber waits, every event is new to it.
     const isOldest = !hasWaited && after !== NOW;

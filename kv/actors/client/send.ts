@@ -7,17 +7,19 @@ import { currentScheduler } from '../../calls/scheduler.ts';
 import { assertArgument } from '../../coordination/error-messages.ts';
 import { isServiceExpected, noServiceError } from '../../coordination/lock-server/client.ts';
 import { encodeValue, unwrapChecked } from '../../key.ts';
-import type { ActorMessageOptions } from '../actor.ts';
+import type { ActorMessageOptions, SentMessage } from '../actor.ts';
 import { labelOf, assertActorKey } from '../address.ts';
 import { actorError } from '../error-messages.ts';
 import { assertItemSize } from '../item-size.ts';
 import type { Message, Outgoing } from '../message.ts';
 import type { Sender } from '../messages/sender.ts';
-import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions, type Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
+import { MESSAGE_RULES, SEND_RULES, type ActorSendOptions } from '../options.ts';
 import { transactionInContext, transactionOnStack, type Transaction } from '../state/transaction.ts';
 import { traceRequest } from '../tracing.ts';
 import { inserter } from '../transactions/sql-transaction.ts';
 import { channelAt } from './channel.ts';
+import { sentMessageOf } from './follow.ts';
 import { createStub } from './stub.ts';
 
 /** The actors of one type. */
@@ -37,7 +39,6 @@ interface Send {
   readonly trace: unknown;
 }
 
-const STORED_WITH_CALL = Promise.resolve();
 const receiversOf: WeakMap<object, Receivers> = new WeakMap();
 
 /** Lets `this.send` take the handle that `actors` returns. */
@@ -96,11 +97,11 @@ function senderOf<T>(
  * 2. The handler's send joins the method's transaction, and resolves.
  * 3. The method throws, and the message is gone.
  */
-function sendByContext(send: Send): Promise<void> {
+function sendByContext(send: Send): Promise<unknown> {
   const { detached, transaction } = send.options;
   const method = detached === true || transaction !== undefined ? undefined : transactionInContext();
   if (method?.snapshot !== null) return storeAlone(send);
-  if (method === transactionOnStack()) return (join(method, send), STORED_WITH_CALL);
+  if (method === transactionOnStack()) return Promise.resolve(join(method, send));
   const operation = labelOf(send.receivers.definition.type, send.key, send.method);
   const error = actorError('actor_send_unowned', 'not-applied', { operation, call: method.label });
   // A method need not await its sends, so only a throw can keep it from committing without one.
@@ -108,24 +109,27 @@ function sendByContext(send: Send): Promise<void> {
   return refuseNextTurn(currentEnv(), error);
 }
 
-function join(call: Transaction, send: Send): void {
+function join(call: Transaction, send: Send): SentMessage | undefined {
   const { sender, outgoing } = prepare(send);
   const { to, message } = outgoing;
   sender.backlogs.assertRoom(to.key, backlogMaxOf(send.receivers, call));
   const { method, args, idempotencyKey = '' } = message;
   call.write(to.type.length + to.key.length + method.length + args.length + idempotencyKey.length).sends.push(outgoing);
+  return message.isFollowed && sentMessageOf(to.key, message);
 }
 
-function storeAlone(send: Send): Promise<void> {
+function storeAlone(send: Send): Promise<unknown> {
   const { key, receivers, options } = send;
   const backlogMax = backlogMaxOf(receivers, transactionInContext());
   try {
     const { at, label, sender, outgoing } = prepare(send);
-    if (options.transaction !== undefined)
-      return sender.sendWith(outgoing, backlogMax, inserter(at, label, options.transaction));
     const store = (): Promise<void> =>
       admit((held) => (held.holds(key.length + outgoing.message.args.length), sender.send(outgoing, backlogMax)), at);
-    return closedGate()?.then(store) ?? store();
+    const stored =
+      options.transaction === undefined
+        ? (closedGate()?.then(store) ?? store())
+        : sender.sendWith(outgoing, backlogMax, inserter(at, label, options.transaction));
+    return options.follow === true ? stored.then(() => sentMessageOf(key, outgoing.message)) : stored;
   } catch (error) {
     return refuseNextTurn(currentEnv(), error);
   }
@@ -138,19 +142,22 @@ function backlogMaxOf({ definition }: Receivers, sender: Transaction | undefined
 
 function prepare(send: Send): { at: Scheduler; label: string; sender: Sender; outgoing: Outgoing } {
   const { receivers, key, method, args, trace } = send;
-  const { delayMs = 0, idempotencyKey } = send.options;
+  const { delayMs = 0, idempotencyKey, follow = false } = send.options;
   const { type } = receivers.definition;
   const at = currentScheduler();
   if (!isServiceExpected(at)) throw noServiceError(at);
   receivers.prepare(at);
   const label = labelOf(type, key, method);
   const { sender } = channelAt(at, type);
+  const [id, nowMs] = [sender.nextId(), at.env.systemTime()];
   const message: Message = {
-    id: sender.nextId(),
+    id,
     method,
     args: assertItemSize(label, 'message', unwrapChecked(label, encodeValue(args, 'args'))),
-    sentMs: delayMs > 0 ? Math.ceil(at.env.systemTime() + delayMs) : at.env.systemTime(),
-    idempotencyKey,
+    sentMs: delayMs > 0 ? Math.ceil(nowMs + delayMs) : nowMs,
+    idempotencyKey: idempotencyKey ?? (follow ? id : undefined),
+    isFollowed: follow || undefined,
+    keyedMs: delayMs > 0 && idempotencyKey !== undefined ? Math.floor(nowMs) : undefined,
     trace,
   };
   return { at, label, sender, outgoing: { to: { type, key }, message, isDelayed: delayMs > 0 } };

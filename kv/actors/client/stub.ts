@@ -1,7 +1,7 @@
 /** The object that `get` and `send` return. It has a function for each method of the actor's class. */
 import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
-import type { Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
 import { ClassProfile } from '../state/profile.ts';
 
 const KEY = Symbol('key');
@@ -13,7 +13,8 @@ export function createStub(
   invoke: (method: string, args: readonly unknown[]) => unknown,
 ): object {
   const stub: Record<string | symbol, unknown> = {};
-  for (const method of definition.methods) stub[method] = (...args: unknown[]): unknown => invoke(method, args);
+  for (const [name, method] of definition.storedNames)
+    stub[name] = (...args: unknown[]): unknown => invoke(method, args);
   if (!prototypes.has(definition)) prototypes.set(definition, explainingFields(definition));
   Object.defineProperty(stub, KEY, { value: key });
   return Object.setPrototypeOf(stub, prototypes.get(definition) as object) as object;

@@ -1,7 +1,7 @@
 /** Turns the stored states of an actor into the states that its methods would see. */
 import { abortWith, interruptible, type Scheduler } from '../../../runtime/internal.ts';
 import { onStreamsClosed } from '../../calls/streams.ts';
-import type { Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
 import { OpenedState, type StoredState } from '../state/opened-state.ts';
 import { ClassProfile } from '../state/profile.ts';
 import { channelAt } from './channel.ts';
@@ -64,7 +64,7 @@ async function* watchState(
   signal: AbortSignal,
 ): AsyncGenerator<StoredState, void> {
   let yielded: string | null | undefined;
-  for await (const head of channelAt(at, definition.type).feeds.watch(key, signal)) {
+  for await (const { head } of channelAt(at, definition.type).feeds.watch(key, signal)) {
     const { state = null, layout } = head ?? {};
     if (state !== yielded) yield { state: (yielded = state), layout };
   }

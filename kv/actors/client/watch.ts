@@ -1,4 +1,4 @@
-/** Follows the committed heads of actors from any node, without activating them. */
+/** Follows the committed heads and other rows of actors from any node, without activating them. */
 import { onAbort, type Scheduler } from '../../../runtime/internal.ts';
 import { capacityOf, READER_BYTES } from '../../calls/capacity.ts';
 import { coordinationError } from '../../coordination/error-messages.ts';
@@ -9,7 +9,7 @@ import type { CommittedRows } from '../../shards/committed-rows.ts';
 import { ownerOf } from '../../shards/shard-map.ts';
 import type { Router } from '../routing/router.ts';
 import { headIn, type Head } from '../storage/head.ts';
-import { headKey } from '../storage/row-keys.ts';
+import { headKey, HEADS } from '../storage/row-keys.ts';
 
 /** The owner reports the next change after each read. Polls make up for the reports that are lost. */
 export const POLL_MS = 2000;
@@ -31,11 +31,14 @@ interface Feed {
   readonly listeners: Set<() => void>;
 }
 
+/** A row as a watcher gets it. `head` is null for other rows. */
+export type Watched = Feed['latest'];
+
 export class Feeds {
   readonly #at: Scheduler;
   readonly #router: Router;
   readonly #committed: CommittedRows;
-  /** By the key of the head. */
+  /** By the key of the row. */
   readonly #feeds = new Map<string, Feed>();
 
   constructor(at: Scheduler, router: Router, committed: CommittedRows) {
@@ -49,35 +52,35 @@ export class Feeds {
   }
 
   /**
-   * Yields the head at once, and then whenever it has changed. A slow consumer skips to the latest one.
+   * Yields a row of an actor at once, and then whenever it has changed. A slow consumer skips to the latest one.
    * Rejects with `overloaded` if the thread has too many watches.
    */
-  async *watch(key: string, signal: AbortSignal): AsyncGenerator<Head | null, void> {
+  async *watch(key: string, signal: AbortSignal, row: string = headKey(key)): AsyncGenerator<Watched, void> {
     const capacity = capacityOf(this.#at, 'watches');
     if (capacity.load >= 1) return await capacity.refuse();
     const { closed } = clientAt(this.#at);
     let resume = (): void => undefined;
     const listener = (): void => resume();
     const unlisten = [onAbort(signal, listener), onAbort(closed, listener)];
-    const [feed, firstRead] = this.#join(key, listener);
+    const [feed, firstRead] = this.#join(key, row, listener);
     capacity.add(READER_BYTES);
     try {
       for (let yielded: Feed['latest'] | undefined; !signal.aborted;) {
         if (closed?.aborted === true) throw coordinationError('lock_service_ended', 'not-applied', {});
-        if (feed.lastRead >= firstRead && feed.latest !== yielded) yield (yielded = feed.latest).head;
+        if (feed.lastRead >= firstRead && feed.latest !== yielded) yield (yielded = feed.latest);
         else await new Promise<void>((resolve) => (resume = resolve));
       }
     } finally {
       capacity.add(-READER_BYTES);
       for (const stop of unlisten) stop();
       feed.listeners.delete(listener);
-      if (feed.listeners.size === 0 && this.#feeds.delete(headKey(key))) refresh(feed);
+      if (feed.listeners.size === 0 && this.#feeds.delete(row)) refresh(feed);
     }
   }
 
   /** Returns the feed, and the number of its first read that begins after this call. */
-  #join(key: string, listener: () => void): readonly [Feed, number] {
-    const known = this.#feeds.get(headKey(key));
+  #join(key: string, row: string, listener: () => void): readonly [Feed, number] {
+    const known = this.#feeds.get(row);
     if (known !== undefined) return (known.listeners.add(listener), refresh(known), [known, known.reads + 1]);
     const [shard, latest, listeners] = [shardOfActor(key), { row: null, head: null }, new Set([listener])];
     const feed: Feed = {
@@ -90,8 +93,8 @@ export class Feeds {
       resume: null,
       listeners,
     };
-    this.#feeds.set(headKey(key), feed);
-    void this.#follow(headKey(key), feed);
+    this.#feeds.set(row, feed);
+    void this.#follow(row, feed);
     return [feed, 1];
   }
 
@@ -102,7 +105,7 @@ export class Feeds {
       [feed.isDue, feed.owner] = [false, this.#ownerOf(feed)];
       const row = await this.#committed.get(feed.shard, key, true).catch(ignoreStoreError);
       if (row !== undefined) {
-        if (row !== feed.latest.row) feed.latest = { row, head: headIn(row) };
+        if (row !== feed.latest.row) feed.latest = { row, head: key.startsWith(HEADS) ? headIn(row) : null };
         feed.lastRead = number;
         for (const listener of feed.listeners) listener();
       }

@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import type { Env } from '../../../runtime/index.ts';
 import { randomId } from '../../random-id.ts';
 import { numberAt, sortable, SORTABLE_BYTES } from '../../shards/bytes.ts';
-import type { Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { eventKey } from '../storage/row-keys.ts';
 

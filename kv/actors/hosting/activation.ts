@@ -9,12 +9,13 @@ import { runReader } from '../calls/readers.ts';
 import { Runner } from '../calls/runner.ts';
 import { Turns, type TurnTaker } from '../calls/turns.ts';
 import type { Capacity, Resident } from '../capacity.ts';
+import { channelAt } from '../client/channel.ts';
 import { createMethodSender } from '../client/send.ts';
 import { actorError } from '../error-messages.ts';
 import type { Outgoing } from '../message.ts';
 import type { Quarantine } from '../messages/quarantine.ts';
 import { Tasks } from '../messages/tasks.ts';
-import type { Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
 import { failed, returned } from '../outcome.ts';
 import { Storage } from '../rows/storage.ts';
 import { timerBytes } from '../state/encode-state.ts';
@@ -24,7 +25,7 @@ import type { Transaction } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import type { HostedShard } from './hosted-shard.ts';
 import { ActivationInfo } from './inspection.ts';
-import { repairWithoutTurn, runRepair, type RepairedActor } from './run-repair.ts';
+import { erase, repairIn, repairWithoutTurn, runRepair, type RepairedActor } from './run-repair.ts';
 
 export interface ActivationHost {
   readonly at: Scheduler;
@@ -37,6 +38,8 @@ export interface ActivationHost {
   /** The calls that have arrived together then run without other code between them, which saves checking the state. */
   resumeSoon(turns: Turns): void;
   onTaskDue(): void;
+  /** Resolves when the messages in its outbox so far are stored. */
+  whenSent(): Promise<void>;
   onEnded(activation: Activation): void;
 }
 
@@ -72,6 +75,10 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     return (this.#runner?.instance.profile ?? this.#host.profile).definition;
   }
 
+  get hostDefinition(): Definition {
+    return this.#host.profile.definition;
+  }
+
   get quarantine(): Quarantine {
     return this.shard.quarantine;
   }
@@ -93,10 +100,6 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     return (this.#tasks ??= new Tasks(this, () => this.#host.onTaskDue()));
   }
 
-  get hasOnlyRunningTasks(): boolean {
-    return this.#tasks?.isBusy === true;
-  }
-
   get running(): Transaction | null {
     return this.#runner?.instance.transaction ?? null;
   }
@@ -115,12 +118,20 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     if (isReader) return this.track(this.#read(call));
     if (method === REPAIR)
       return this.track((this.#lastRepair = Promise.resolve(this.#lastRepair).then(() => this.#repairSoon(call))));
-    if (call.idempotencyKey !== undefined) this.runner.keys.prefetch(call);
+    if (call.idempotencyKey !== undefined) this.record.keys.prefetch(call);
     this.#queue(call);
   }
 
-  onDiscarded(id: string): void {
-    this.#tasks?.onDiscarded(id);
+  /** Continues an erasure that another activation has begun. It must be called before the first use. */
+  continueErasure(): void {
+    if (this.record.isErasing) this.track((this.#lastRepair = erase(this).then(() => undefined)));
+  }
+
+  whenSent(): Promise<unknown> {
+    return Promise.all([
+      this.#host.whenSent(),
+      channelAt(this.at, this.definition.type).sender.whenSent(this.record.key),
+    ]);
   }
 
   findQueued(matches: (call: ActorCall) => boolean): ActorCall | undefined {
@@ -226,7 +237,10 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     probe.reply(cycle === null ? returned(PROBE, null) : failed(cycle));
   }
 
-  #refusalOf({ key, method, path }: ActorCall): StoreError | null {
+  #refusalOf(call: ActorCall): StoreError | null {
+    const { key, method, path } = call;
+    // It needs no turn, so a method may cancel a message of its own actor.
+    if (method === REPAIR && repairIn(call).kind === 'cancel') return null;
     const { type, queueMax: limit } = this.definition;
     const start = path?.findIndex((step) => step.callId === this.running?.callId) ?? -1;
     if (path !== undefined && start !== -1)

@@ -80,6 +80,7 @@ export class Activations {
     // The actor is not evicted before it has been used, and reports its size afterward.
     actor.track(Promise.resolve());
     this.#host.capacity.onLoaded(loading, actor);
+    actor.continueErasure();
     this.#finish(key, loading, actor);
   }
 

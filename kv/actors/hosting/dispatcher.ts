@@ -1,22 +1,19 @@
 /**
- * Starts the work in one schedule of a host's shards, as far as its slots and its rate allow. The shards take turns.
- * An actor whose work waits is only a row, so waiting takes no memory and no polling.
+ * Starts the work in one schedule of a host's shards, as far as its slots and the limits of the type allow. The lanes
+ * take turns, and so do the shards within a lane. An actor whose work waits is only a row, so waiting takes no memory
+ * and no polling.
  */
-import type { Scheduler, Timer } from '../../../runtime/internal.ts';
+import { FifoSet, type Timer } from '../../../runtime/internal.ts';
 import { textOfBytes } from '../../shards/bytes.ts';
+import type { Amount } from '../limits/exchange.ts';
+import { groupOfLane, isLimitedLane, limitedLaneOf } from '../limits/lanes.ts';
+import { Permit, Permits, type PermitsHost, type PermitUser } from '../limits/permits.ts';
+import type { Claim } from '../messages/claim.ts';
 import { Slots } from '../messages/slots.ts';
 import type { RecordStore } from '../storage/record-store.ts';
 import type { RowQueue } from '../storage/row-queue.ts';
-import type { SCHEDULES } from '../storage/shard-record.ts';
+import { SCHEDULES } from '../storage/shard-record.ts';
 import type { HostedShard } from './hosted-shard.ts';
-
-/** The slot of one piece of work. */
-export interface Claim {
-  /** Lets other work use the slot until the promise has resolved. */
-  yieldUntil(wait: Promise<unknown>): Promise<void>;
-  /** Lets further work of the same actor start. */
-  share(): void;
-}
 
 export interface Work {
   readonly schedule: keyof typeof SCHEDULES;
@@ -24,124 +21,239 @@ export interface Work {
   readonly isAlwaysDue?: true;
   slots(): number;
   perSecond?(): number;
-  /** Whether all due work of the actor is already running. */
-  isRunning?(key: string): boolean;
-  /** Must remove the work from the schedule, or make it wait. */
+  /** What the actor could use now, as far as that is known. Without a permit, all its due work is already running. */
+  demandOf?(key: string): Amount;
+  /** Must remove the work from its lane, or make it wait. */
   run(shard: HostedShard, key: string, claim: Claim): Promise<void>;
 }
 
+export interface DispatcherHost extends PermitsHost {
+  readonly isPaused: boolean;
+  /** Whether no other host can have been given this host's permits yet. */
+  readonly isMember: boolean;
+}
+
+interface Lane {
+  readonly name: string;
+  /** The shards that may have rows in it. The one that has waited longest is first. */
+  readonly shards: Set<HostedShard>;
+  timer: Timer | null;
+  /** Whether the latest search has passed over work that may become due without a further row. */
+  hasSkipped: boolean;
+}
+
+type Due = readonly [shard: HostedShard, key: string, demand: Amount];
+
 /** A rate allows bursts of the work of this time. */
 const BURST_MS = 100;
+const ONE: Amount = [1, 1];
 
-export class Dispatcher {
-  readonly #at: Scheduler;
+export class Dispatcher implements PermitUser {
+  readonly permits: Permits;
+  readonly #host: DispatcherHost;
   readonly #store: RecordStore;
   readonly #work: Work;
+  /** The work that has a permit takes no slot, because the limiter counts it. */
   readonly #slots: Slots;
-  /** The shards that may have rows. The one that has waited longest is first. */
-  readonly #shards = new Set<HostedShard>();
+  readonly #lanes = new Map<string, Lane>();
+  /** The lanes that may have work to start, and those that may want other permits than the limiter knows. */
+  readonly #ready = new FifoSet<Lane>();
+  readonly #asking = new Set<Lane>();
   readonly #claimed = new Set<string>();
   readonly #loading = new Set<RowQueue>();
   /** When the rate has paid off the work so far. */
   #paidAtMs = 0;
+  #paidTimer: Timer | null = null;
   #isDue = false;
-  #timer: Timer | null = null;
 
-  constructor(at: Scheduler, store: RecordStore, work: Work) {
-    this.#at = at;
+  constructor(host: DispatcherHost, store: RecordStore, work: Work) {
+    this.#host = host;
     this.#store = store;
     this.#work = work;
     this.#slots = new Slots(() => work.slots());
+    this.permits = new Permits(host, work.schedule === 'tasks' ? 'tasks' : 'inbox', this);
   }
 
-  add(shard: HostedShard): void {
-    this.#shards.add(shard);
+  /** Must be called when a lane of the shard may have rows. */
+  add(shard: HostedShard, name: string): void {
+    const lane = this.#lanes.get(name) ?? { name, shards: new Set(), timer: null, hasSkipped: false };
+    this.#lanes.set(name, lane);
+    lane.shards.add(shard);
+    this.#wake(lane);
   }
 
-  readonly dispatchSoon = (): void => {
-    if (!this.#isDue) this.#at.env.endOfTurn(() => this.dispatch());
+  /** Looks at all lanes again. It must be called when shards may start work again, and makes up for a clock's jumps. */
+  wakeAll(): void {
+    for (const lane of this.#lanes.values()) this.#wake(lane);
+    this.flushSoon();
+  }
+
+  readonly flushSoon = (): void => {
+    if (!this.#isDue) this.#host.at.env.endOfTurn(() => this.dispatch());
     this.#isDue = true;
   };
 
-  /** Must be called after each commit, and when a shard may start work again. */
+  /** Must be called after each commit. */
   dispatch(): void {
     this.#isDue = false;
     this.#store.reschedule();
-    if (this.#shards.size === 0) return;
-    const nowMs = this.#work.isAlwaysDue === true ? Infinity : this.#at.env.systemTime();
-    let waitMs = Infinity;
-    const served: HostedShard[] = [];
-    for (const shard of this.#shards) {
-      const queue = shard.record.schedule(this.#work.schedule);
-      if (queue.count === 0 || shard.status === 'closed') this.#shards.delete(shard);
-      if (queue.count === 0 || !shard.mayStartWork) continue;
-      const { size } = this.#claimed;
-      const nextMs = queue.firstMs > nowMs ? queue.firstMs - nowMs : this.#startIn(shard, queue, nowMs);
-      if (this.#claimed.size > size) served.push(shard);
-      if (nextMs === null) break;
-      waitMs = Math.min(waitMs, nextMs);
+    if (this.#ready.size > 0 && !this.#host.isPaused) this.#startInTurns();
+    if (this.#asking.size > 0 && !this.permits.isBusy) for (const lane of this.#asking) this.#ask(lane);
+    this.permits.flush();
+  }
+
+  onGranted(group: string, [permits, starts]: Amount): void {
+    const lane = this.#lanes.get(limitedLaneOf(group));
+    this.#store.reschedule();
+    for (const due of lane === undefined || !this.#host.isMember ? [] : this.#search(lane)) {
+      const [wanted, depth] = due[2];
+      const count = Math.min(wanted, permits);
+      const own = Math.min(depth, starts - permits + count);
+      [permits, starts] = [permits - count, starts - own];
+      const startsOf = (i: number): number => (i === 0 ? own - count + 1 : 1);
+      this.#start(
+        lane as Lane,
+        due,
+        Array.from({ length: count }, (_, i) => new Permit(this.permits, group, startsOf(i))),
+      );
+      if (permits === 0) break;
     }
-    for (const shard of served) if (this.#shards.delete(shard)) this.#shards.add(shard);
-    this.#dispatchAfter(waitMs);
+    if (starts > 0) this.permits.giveBack(group, [permits, starts], starts);
+    if (lane !== undefined) this.#wake(lane);
   }
 
   stop(): void {
-    this.#shards.clear();
-    if (this.#timer !== null) this.#at.timers.drop(this.#timer);
+    for (const { timer } of this.#lanes.values()) if (timer !== null) this.#host.at.timers.drop(timer);
+    for (const lanes of [this.#lanes, this.#ready, this.#asking]) lanes.clear();
   }
 
-  /** Returns the time until further work of the shard is due, or null if no more work may start. */
-  #startIn(shard: HostedShard, queue: RowQueue, nowMs: number): number | null {
+  #wake(lane: Lane): void {
+    const isLimited = isLimitedLane(lane.name) && this.#host.definition.limits !== null;
+    (isLimited ? this.#asking : this.#ready).add(lane);
+    (isLimited ? this.#ready : this.#asking).delete(lane);
+  }
+
+  #startInTurns(): void {
+    const [ready, searches, again] = [this.#ready, new Map<Lane, Iterator<Due, void>>(), [] as Lane[]];
+    for (let lane; (lane = ready.first) !== undefined && this.#hasSlot();) {
+      const search = searches.get(lane) ?? this.#search(lane);
+      const { done, value } = search.next();
+      ready.delete(lane);
+      if (done !== true) {
+        searches.set(lane, search);
+        ready.add(lane);
+        this.#takeSlot();
+        this.#start(lane, value, []);
+      } else if (lane.hasSkipped) again.push(lane);
+    }
+    for (const search of searches.values()) search.return?.();
+    for (const lane of again) ready.add(lane);
+  }
+
+  #ask(lane: Lane): void {
+    const wanted: Amount = [0, 0];
+    for (const [, , [permits, starts]] of this.#search(lane)) {
+      wanted[1] += starts;
+      if ((wanted[0] += permits) >= this.#work.slots()) break;
+    }
+    if (!lane.hasSkipped) this.#asking.delete(lane);
+    this.permits.want(groupOfLane(lane.name), wanted);
+  }
+
+  /** Yields the actors whose work may start. It has the lane woken when further work is due. */
+  *#search(lane: Lane): Generator<Due, void> {
+    const nowMs = this.#work.isAlwaysDue === true ? Infinity : this.#host.at.env.systemTime();
+    const [{ size }, served] = [this.#claimed, [] as HostedShard[]];
+    let nextMs = Infinity;
+    lane.hasSkipped = false;
+    try {
+      for (const shard of this.#host.isPaused ? [] : lane.shards) {
+        const queue = shard.record.find(SCHEDULES[this.#work.schedule], lane.name);
+        if (queue === undefined || queue.count === 0 || shard.status === 'closed') lane.shards.delete(shard);
+        else if (queue.firstMs > nowMs) nextMs = Math.min(nextMs, queue.firstMs);
+        else if (shard.mayStartWork) {
+          served.push(shard);
+          nextMs = Math.min(nextMs, yield* this.#searchIn(lane, shard, queue, nowMs));
+        }
+      }
+    } finally {
+      if (this.#claimed.size > size) for (const shard of served) if (lane.shards.delete(shard)) lane.shards.add(shard);
+    }
+    if (nextMs < Infinity) this.#wakeAfter(lane, nextMs - nowMs);
+    if (lane.shards.size === 0 && !lane.hasSkipped) this.#forget(lane);
+  }
+
+  /** Returns the time at which further work of the shard is due. */
+  *#searchIn(lane: Lane, shard: HostedShard, queue: RowQueue, nowMs: number): Generator<Due, number> {
     for (const { atMs, value, group } of queue.loaded) {
-      if (atMs > nowMs) return atMs - nowMs;
+      if (atMs > nowMs) return atMs;
       const key = textOfBytes(value);
-      if (group > this.#store.rows.durable || this.#claimed.has(key) || this.#work.isRunning?.(key) === true) continue;
-      if (!this.#takeSlot()) return null;
-      this.#claimed.add(key);
-      shard.track(this.#run(shard, key));
+      const isFree = group <= this.#store.rows.durable && !this.#claimed.has(key);
+      const demand = isFree ? (this.#work.demandOf?.(key) ?? ONE) : null;
+      if (demand === null || demand[0] === 0) lane.hasSkipped = true;
+      else yield [shard, key, demand];
     }
     if (!queue.isLoaded && !this.#loading.has(queue)) {
       this.#loading.add(queue);
-      shard.track(queue.load(), () => (this.#loading.delete(queue), this.dispatchSoon()));
+      shard.track(queue.load(), () => (this.#loading.delete(queue), this.add(shard, lane.name), this.flushSoon()));
     }
     return Infinity;
   }
 
-  #takeSlot(): boolean {
-    const perSecond = this.#work.perSecond?.();
-    if (perSecond === undefined) return this.#slots.tryTake();
-    const nowMs = this.#at.env.now();
-    if (this.#paidAtMs >= nowMs + BURST_MS) return (this.#dispatchAfter(this.#paidAtMs - nowMs), false);
-    if (!this.#slots.tryTake()) return false;
-    this.#paidAtMs = Math.max(this.#paidAtMs, nowMs) + 1000 / perSecond;
-    return true;
+  #forget(lane: Lane): void {
+    if (lane.timer !== null) this.#host.at.timers.drop(lane.timer);
+    if (this.#lanes.get(lane.name) === lane) this.#lanes.delete(lane.name);
   }
 
-  async #run(shard: HostedShard, key: string): Promise<void> {
-    const slots = this.#slots;
+  #wakeAfter(lane: Lane, delayMs: number): void {
+    const { timers, env } = this.#host.at;
+    if (lane.timer?.fire != null && lane.timer.at <= Math.ceil(env.now() + delayMs)) return;
+    if (lane.timer !== null) timers.drop(lane.timer);
+    lane.timer = timers.add(delayMs, () => (this.#wake(lane), this.flushSoon()));
+  }
+
+  #hasSlot(): boolean {
+    const { timers, env } = this.#host.at;
+    const owedMs = this.#work.perSecond === undefined ? 0 : this.#paidAtMs - env.now();
+    if (owedMs < BURST_MS) return this.#slots.hasRoom();
+    if (this.#paidTimer?.fire == null) this.#paidTimer = timers.add(owedMs, this.flushSoon);
+    return false;
+  }
+
+  #takeSlot(): void {
+    const perSecond = this.#work.perSecond?.();
+    this.#slots.tryTake();
+    if (perSecond !== undefined) this.#paidAtMs = Math.max(this.#paidAtMs, this.#host.at.env.now()) + 1000 / perSecond;
+  }
+
+  #start(lane: Lane, [shard, key]: Due, permits: Permit[]): void {
+    this.#claimed.add(key);
+    lane.hasSkipped = true;
+    shard.track(this.#run(shard, key, permits));
+  }
+
+  /** The permits after the first are for further tasks of the actor. */
+  async #run(shard: HostedShard, key: string, permits: readonly Permit[]): Promise<void> {
+    const [slots, permit, further] = [this.#slots, permits[0] ?? null, permits.slice(1)];
     let isClaimed = true;
     const share = (): void => {
-      if (isClaimed) this.#claimed.delete(key);
+      if (isClaimed && further.length > 0) shard.track(this.#run(shard, key, further));
+      else if (isClaimed) this.#claimed.delete(key);
       isClaimed = false;
-      this.dispatchSoon();
+      this.flushSoon();
     };
     const yieldUntil = async (wait: Promise<unknown>): Promise<void> => {
       slots.free();
-      this.dispatchSoon();
+      this.flushSoon();
       await wait;
       await slots.take();
     };
+    const isContended = (): boolean => this.#ready.size > 1 && !slots.hasRoom();
     // The work changes the schedule, which is being read.
     await Promise.resolve();
-    await this.#work.run(shard, key, { share, yieldUntil });
-    slots.free();
+    await this.#work.run(shard, key, { permit, share, yieldUntil, isContended });
+    if (permit === null) slots.free();
+    else permit.release();
     share();
-  }
-
-  #dispatchAfter(delayMs: number): void {
-    const { timers, env } = this.#at;
-    if (delayMs === Infinity || (this.#timer?.fire != null && this.#timer.at <= Math.ceil(env.now() + delayMs))) return;
-    if (this.#timer !== null) timers.drop(this.#timer);
-    this.#timer = timers.add(delayMs, this.dispatchSoon);
   }
 }

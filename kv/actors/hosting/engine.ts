@@ -1,41 +1,53 @@
 /**
  * Runs the actors of the shards that one host has acquired through its log: their calls, messages, tasks and timers.
  */
+import type { Pid } from '../../../runtime/index.ts';
 import { FifoSet, sleep, type LocalProcess, type Scheduler } from '../../../runtime/internal.ts';
+import type { LockHold } from '../../coordination/locks/hold.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import type { Row } from '../../shards/pages.ts';
 import type { ShardOwner } from '../../shards/shard-owner.ts';
 import type { Turns } from '../calls/turns.ts';
 import { capacityAt, type Capacity } from '../capacity.ts';
+import type { Definition } from '../definition.ts';
+import type { PermitRequest } from '../limits/exchange.ts';
+import { lanesOf } from '../limits/lanes.ts';
 import type { Outgoing } from '../message.ts';
-import { deliverMessages } from '../messages/deliverer.ts';
 import type { IntakeHost } from '../messages/intake.ts';
 import { Outbox } from '../messages/outbox.ts';
+import type { Router } from '../routing/router.ts';
 import type { ClassProfile } from '../state/profile.ts';
-import { RecordStore } from '../storage/record-store.ts';
-import { SCHEDULES } from '../storage/shard-record.ts';
-import { wake } from '../timers/wake.ts';
+import type { Lanes } from '../storage/head.ts';
+import { RecordStore, type RecordHost } from '../storage/record-store.ts';
+import type { ActorRecord } from '../storage/record.ts';
+import { SCHEDULES, type ShardRecord } from '../storage/shard-record.ts';
 import type { Activation, ActivationHost } from './activation.ts';
 import { Activations } from './activations.ts';
-import { Dispatcher, type Claim, type Work } from './dispatcher.ts';
+import { Dispatcher, type DispatcherHost } from './dispatcher.ts';
 import { HostedShard, type ShardSite } from './hosted-shard.ts';
+import { LimiterSite } from './limiter-site.ts';
+import { kindsOfWork } from './work.ts';
 
 export interface EngineHost extends ShardSite {
   readonly process: LocalProcess;
+  readonly pid: Pid;
+  readonly router: Router;
+  readonly hold: LockHold;
   readonly profile: ClassProfile;
   onCommit(changes: readonly Row<string | null>[]): void;
 }
 
 /** After a crash, calls get this much of a head start on the stored work, which may be what has caused it. */
 const AFTER_CRASH_MS = 1000;
-/** How long stored work waits when there is no room for its actor. */
-const NO_ROOM_MS = 1000;
 const RESUMED_AT_ONCE = 16;
 
-export class Engine implements ActivationHost {
+export class Engine implements ActivationHost, DispatcherHost, RecordHost {
   readonly at: Scheduler;
   readonly process: LocalProcess;
+  readonly pid: Pid;
+  readonly router: Router;
+  readonly signal: AbortSignal;
   readonly capacity: Capacity;
   readonly owner: ShardOwner;
   /** By number. */
@@ -49,25 +61,72 @@ export class Engine implements ActivationHost {
   readonly #dispatchers = new Map<number, Dispatcher>();
   readonly #resuming: Turns[] = [];
   readonly #heldBack = new FifoSet<Turns>();
+  #limiter: LimiterSite | null = null;
 
   constructor(host: EngineHost, owner: ShardOwner) {
     const at = (this.at = host.at);
     this.#host = host;
     this.process = host.process;
+    this.pid = host.pid;
+    this.router = host.router;
+    this.signal = host.signal;
     this.capacity = capacityAt(at);
     this.owner = owner;
-    this.#store = new RecordStore(owner.rows, at.env);
+    this.#store = new RecordStore(owner.rows, at.env, this);
     this.#outbox = new Outbox(at, owner);
     this.#mailboxes = new Mailboxes(registersAt(at), owner.type);
-    for (const work of this.#kindsOfWork())
-      this.#dispatchers.set(SCHEDULES[work.schedule], new Dispatcher(at, this.#store, work));
-    this.#store.onScheduled = (schedule, { number }) =>
-      this.#dispatchers.get(schedule)?.add(this.shards.get(number) as HostedShard);
+    for (const work of kindsOfWork(this, this.#store))
+      this.#dispatchers.set(SCHEDULES[work.schedule], new Dispatcher(this, this.#store, work));
     owner.rows.afterCommit = (changes) => this.#afterCommit(changes);
   }
 
   get profile(): ClassProfile {
     return this.#host.profile;
+  }
+
+  get definition(): Definition {
+    return this.#host.profile.definition;
+  }
+
+  get retentionMs(): number {
+    return this.definition.retentionMs;
+  }
+
+  get isPaused(): boolean {
+    return this.#host.isPaused;
+  }
+
+  get isMember(): boolean {
+    return this.#host.hold.remainingMs() > 0;
+  }
+
+  lanesOf(record: ActorRecord): Lanes | undefined {
+    return lanesOf(this.at, this.definition, record);
+  }
+
+  onScheduled(schedule: number, { number }: ShardRecord, lane: string): void {
+    this.#dispatchers.get(schedule)?.add(this.shards.get(number) as HostedShard, lane);
+  }
+
+  /** The shard must be `LIMITER_SHARD`, and must not be closed. */
+  limiterIn(shard: HostedShard): LimiterSite {
+    if (this.#limiter?.shard !== shard) this.#limiter = new LimiterSite(this.at, this.router, this.owner.rows, shard);
+    return this.#limiter;
+  }
+
+  onOffer(kind: PermitRequest['kind']): void {
+    this.#dispatchers.get(SCHEDULES[kind])?.permits.onOffer();
+  }
+
+  /** Must be called when the members or the map have changed. */
+  onRoutesChanged(): void {
+    for (const { permits } of this.#dispatchers.values()) permits.onRoutesChanged();
+    this.#limiter?.dropDeparted();
+    this.#dispatchAll();
+  }
+
+  whenSent(): Promise<void> {
+    return this.#outbox.whenStored();
   }
 
   /** Acquires those of the shards that are free, and begins to serve them. */
@@ -123,19 +182,19 @@ export class Engine implements ActivationHost {
     for (const shard of shards) shard.status = 'serving';
     for (const { turns } of this.activations.inShards(new Set(shards))) turns.resume();
     for (const shard of shards) for (const serve of shard.waiting.splice(0)) serve();
-    this.dispatch();
+    this.#dispatchAll();
   }
 
-  /** Takes the entries whose senders could not tell this host. */
-  async drainMailboxes(): Promise<void> {
+  /**
+   * Makes up for what this host has not heard of: entries in mailboxes, hosts that have left, and jumps of its clock.
+   */
+  async poll(): Promise<void> {
+    this.#limiter?.dropDeparted();
+    this.#dispatchAll();
     for (const number of await this.#mailboxes.shardsWithEntries()) {
       const shard = this.shards.get(number);
       if (shard?.status === 'serving') shard.track(shard.intake.drain());
     }
-  }
-
-  dispatch(): void {
-    for (const dispatcher of this.#dispatchers.values()) dispatcher.dispatchSoon();
   }
 
   /** Calls `use` with the actor, or with null if there is no room for it. */
@@ -169,11 +228,15 @@ export class Engine implements ActivationHost {
   };
 
   onTaskDue(): void {
-    this.#dispatchers.get(SCHEDULES.tasks)?.dispatchSoon();
+    this.#dispatchers.get(SCHEDULES.tasks)?.flushSoon();
   }
 
   onEnded(actor: Activation): void {
     this.activations.onEnded(actor);
+  }
+
+  #dispatchAll(): void {
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.wakeAll();
   }
 
   #afterCommit(changes: readonly Row<string | null>[]): void {
@@ -198,8 +261,10 @@ export class Engine implements ActivationHost {
 
   #onReady(shard: HostedShard): void {
     shard.isReady = true;
-    for (const dispatcher of this.#dispatchers.values()) dispatcher.add(shard);
-    this.dispatch();
+    for (const [schedule, dispatcher] of this.#dispatchers) {
+      for (const lane of shard.record.lanes) if (shard.record.find(schedule, lane)?.count) dispatcher.add(shard, lane);
+      dispatcher.flushSoon();
+    }
   }
 
   #intakeOf(shard: () => HostedShard): IntakeHost {
@@ -213,40 +278,5 @@ export class Engine implements ActivationHost {
         ),
       persist: (operation) => this.owner.persist(operation),
     };
-  }
-
-  #kindsOfWork(): Work[] {
-    const concurrency = (): number => this.profile.definition.concurrency;
-    const wakeupsPerSecond = (): number => this.profile.definition.wakeupsPerSecond;
-    const onActor =
-      (run: (actor: Activation, claim: Claim) => Promise<void>): Work['run'] =>
-      (shard, key, claim) =>
-        new Promise((resolve) =>
-          this.use(shard, key, false, (actor) => {
-            const work = actor === null ? sleep(this.at.env, NO_ROOM_MS, true) : run(actor, claim);
-            actor?.track(work);
-            resolve(work);
-          }),
-        );
-    // A slot must not be held while a slow call has the turn.
-    const deliver = (actor: Activation, claim: Claim): Promise<void> =>
-      actor.running === null
-        ? deliverMessages(actor)
-        : claim.yieldUntil(actor.turns.perform(() => undefined)).then(() => deliverMessages(actor));
-    return [
-      { schedule: 'inbox', isAlwaysDue: true, slots: concurrency, run: onActor(deliver) },
-      {
-        schedule: 'timers',
-        slots: () => Math.ceil(wakeupsPerSecond()),
-        perSecond: wakeupsPerSecond,
-        run: onActor(wake),
-      },
-      {
-        schedule: 'tasks',
-        slots: concurrency,
-        isRunning: (key) => this.activations.find(key)?.hasOnlyRunningTasks === true,
-        run: onActor((actor, claim) => actor.tasks.runNext(() => claim.share())),
-      },
-    ];
   }
 }

@@ -35,6 +35,15 @@ const STOP_POLL_MS = 100;
 
 const hostsAt: WeakMap<Scheduler, Set<Host>> = new WeakMap();
 
+/** See `HostMetrics.dueTimes`. */
+export function actorDueTimesAt(at: Scheduler): number[] {
+  return [...(hostsAt.get(at) ?? [])].flatMap((host) => (host.isPaused ? [] : [...host.metrics.dueTimes()]));
+}
+
+export function pausedTypesAt(at: Scheduler): string[] {
+  return [...(hostsAt.get(at) ?? [])].filter(({ isPaused }) => isPaused).map(({ type }) => type);
+}
+
 export function actorMetricsAt(at: Scheduler): ActorMetrics[] {
   return Array.from(hostsAt.get(at) ?? [], (host) => host.metrics.current);
 }
@@ -85,6 +94,10 @@ class Host implements PlacedHost, ServingHost {
 
   get profile(): ClassProfile {
     return this.#local.profile;
+  }
+
+  get isPaused(): boolean {
+    return this.map.current.isPaused === true;
   }
 
   get isThreadBusy(): boolean {
@@ -168,6 +181,7 @@ class Host implements PlacedHost, ServingHost {
 
   readonly #onRoutesChanged = (): void => {
     this.placement.checkSoon();
+    this.placement.engine?.onRoutesChanged();
     this.metrics.tellSoon();
   };
 

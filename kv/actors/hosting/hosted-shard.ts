@@ -9,6 +9,8 @@ export interface ShardSite {
   /** Aborts when the host has ended. */
   readonly signal: AbortSignal;
   readonly isStopping: boolean;
+  /** Whether an operator has paused the type. */
+  readonly isPaused: boolean;
   fail(error: unknown): void;
 }
 
@@ -39,7 +41,7 @@ export class HostedShard implements WorkingShard {
 
   /** Whether it may start messages, tasks and timers. */
   get mayStartWork(): boolean {
-    return this.status === 'serving' && this.isReady && !this.#site.isStopping;
+    return this.status === 'serving' && this.isReady && !this.#site.isStopping && !this.#site.isPaused;
   }
 
   /** When the oldest work began that is still running, or Infinity. */

@@ -54,7 +54,7 @@ export class HostMetrics {
     let [overdueActors, backloggedActors, oldestMs] = [0, 0, Infinity];
     for (const { record } of engine?.shards.values() ?? []) {
       overdueActors += record.schedule('timers').loaded.filter(({ atMs }) => atMs <= nowMs).length;
-      for (const { count, dueMs } of [record.schedule('inbox'), record.schedule('held')]) {
+      for (const { count, dueMs } of [...record.inAllLanes('inbox'), record.schedule('held')]) {
         backloggedActors += count;
         oldestMs = Math.min(oldestMs, dueMs);
       }
@@ -70,6 +70,14 @@ export class HostMetrics {
       waitingTasks: this.#sum(1),
       oldestMessageMs: Math.max(0, nowMs - oldestMs),
     };
+  }
+
+  /** The system times at which its shards next have stored work. A shard that has some now yields 0. */
+  *dueTimes(): Generator<number, void> {
+    for (const { record, running, isReady } of this.#engine()?.shards.values() ?? []) {
+      if (running.size > 0 || !isReady || record.inAllLanes('inbox').some(({ count }) => count > 0)) yield 0;
+      for (const { dueMs } of [record.schedule('timers'), ...record.inAllLanes('tasks')]) yield dueMs;
+    }
   }
 
   onParkedCounts(counts: Exchanges['parked'][0]): void {

@@ -14,12 +14,10 @@ import { pause, within } from '../../waiting.ts';
 import { whenMigrated } from '../migration/gate.ts';
 import { recoverLogs } from '../recovery/recovery.ts';
 import { isRestoring } from '../recovery/restoring.ts';
-import type { Router } from '../routing/router.ts';
 import { Engine, type EngineHost } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
 
 export interface PlacedHost extends EngineHost, ShardHost {
-  readonly router: Router;
   /** Whether a method is running on this thread. It may call an actor of any type. */
   readonly isThreadBusy: boolean;
 }
@@ -95,8 +93,7 @@ export class Placement {
         owners[shard] === FREE && host.pid.equals(host.router.place(shard, versions[shard] as number)?.pid);
       const shards = [...wanted.keys(), ...(host.isStopping ? [] : ALL_SHARDS.filter(isPlacedHere))];
       if (shards.length > 0) await (this.engine ??= new Engine(host, await ShardOwner.join(host))).acquire(shards);
-      if (isPoll) this.engine?.dispatch();
-      if (isPoll) await this.engine?.drainMailboxes();
+      if (isPoll) await this.engine?.poll();
       return true;
     } catch (error) {
       if (!isTransient(error) || host.signal.aborted) throw error;

@@ -4,12 +4,16 @@ import { decodeValue } from '../../key.ts';
 import { findMessage } from '../messages/decisions.ts';
 import { deletedFields } from '../state/fields.ts';
 import { exists, type Head } from '../storage/head.ts';
+import { keyRowIn } from '../storage/idempotency.ts';
 import type { ActorRecord } from '../storage/record.ts';
 
 export type Repair = (
   | { readonly kind: 'replace'; readonly state: string; readonly etag: string }
   | { readonly kind: 'destroy'; readonly etag?: string }
   | { readonly kind: 'retry' | 'discard'; readonly id: string }
+  /** Discards the message that owns the row of an idempotency key, unless it is running in the actor's turn. */
+  | { readonly kind: 'cancel'; readonly row: string; readonly args: string }
+  | { readonly kind: 'erase' }
 ) & {
   /** The operator, for the log. */
   readonly by?: string;
@@ -33,17 +37,27 @@ export function contentsEtagOf(actor: Pick<Head, 'state' | 'layout' | 'timers' |
  * Resolves to a function that changes the record, or to null if the repair does not apply. No turn may begin or end
  * before that function is called, and `touch` must follow.
  */
-export async function planRepair(record: ActorRecord, repair: Repair): Promise<(() => void) | null> {
+export async function planRepair(
+  record: ActorRecord,
+  repair: Exclude<Repair, { kind: 'erase' }>,
+  runningId: string | null = null,
+): Promise<(() => void) | null> {
   switch (repair.kind) {
     case 'replace':
       return record.state !== null && etagOf(record) === repair.etag ? () => replaceState(record, repair.state) : null;
     case 'destroy': {
       const etag = contentsEtagOf(record);
-      return exists(record) && (repair.etag ?? etag) === etag ? () => record.erase() : null;
+      return exists(record) && (repair.etag ?? etag) === etag ? () => record.destroy() : null;
     }
     case 'retry':
     case 'discard':
       return (await findMessage(record, repair.id))?.[repair.kind] ?? null;
+    case 'cancel': {
+      const row = await record.rows.get(repair.row);
+      const { owner = null, args } = row === null ? {} : keyRowIn(row);
+      if (owner === null || args !== repair.args || owner.id === runningId) return null;
+      return (await findMessage(record, owner.id))?.discard ?? null;
+    }
   }
 }
 

@@ -3,6 +3,7 @@ import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { LockHold } from '../../coordination/locks/hold.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
+import { ignoreStoreError } from '../../coordination/retry.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Row } from '../../shards/pages.ts';
 import { labelOf } from '../address.ts';
@@ -10,6 +11,7 @@ import { callOf, PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall
 import { capacityAt, type CallBudget } from '../capacity.ts';
 import { POLL_MS } from '../client/watch.ts';
 import { actorError } from '../error-messages.ts';
+import { LIMITER_SHARD, type PermitRequest } from '../limits/exchange.ts';
 import { returned } from '../outcome.ts';
 import { Batches, CHANGED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
@@ -57,6 +59,14 @@ export class RequestServer {
       if (kind === 'call') this.#onCall(session, body, nowMs, answer);
       else if (kind === 'mail') this.#onMail(body, answer);
       else if (kind === 'changes') this.#onChanges(from, body, answer);
+      else if (kind === 'permits') this.#onPermits(body, answer);
+      else if (kind === 'offer') answer((this.#host.placement.engine?.onOffer(body), true));
+      else if (kind === 'flush') this.#onFlush(body, answer);
+      else if (kind === 'map')
+        void this.#host.router.map
+          .read()
+          .catch(ignoreStoreError)
+          .then((map) => answer(map !== undefined));
       else answer((this.#host.onParkedCounts(body), true));
     }
   }
@@ -136,8 +146,7 @@ export class RequestServer {
   }
 
   #onMail([number, stream, mustDrain, parcels]: Exchanges['mail'][0], answer: (isStored: boolean) => void): void {
-    const own = this.#host.placement.engine?.shards.get(number);
-    const serve = (shard: HostedShard | null): void => {
+    this.#routeAtOnce(number, (shard) => {
       if (shard === null) return answer(false);
       const { intake, record } = shard;
       const { rows } = (this.#host.placement.engine as Engine).owner;
@@ -147,10 +156,31 @@ export class RequestServer {
       const accepted = mustDrain ? intake.drain().then((isDrained) => isDrained && accept()) : accept();
       if (accepted instanceof Promise) shard.track(accepted.then(acknowledge));
       else acknowledge(accepted);
-    };
-    // Mail never waits for a release, because the release waits for this host's own messages.
+    });
+  }
+
+  /** For requests that never wait for a release. The release waits for this host's own messages and tasks. */
+  #routeAtOnce(number: number, serve: (shard: HostedShard | null) => void): void {
+    const own = this.#host.placement.engine?.shards.get(number);
     if (own === undefined) this.#route(number, false, serve);
     else serve(own.status === 'closed' ? null : own);
+  }
+
+  #onPermits(request: PermitRequest, answer: (grants: Exchanges['permits'][1]) => void): void {
+    this.#routeAtOnce(LIMITER_SHARD, (shard) =>
+      shard === null ? answer(null) : (this.#host.placement.engine as Engine).limiterIn(shard).serve(request, answer),
+    );
+  }
+
+  #onFlush([log, mustClear]: Exchanges['flush'][0], answer: (isDone: boolean) => void): void {
+    const { engine } = this.#host.placement;
+    if (engine?.owner.log !== log) return answer(false);
+    const { rows } = engine.owner;
+    const flushed = engine.whenSent().then(() => (mustClear ? rows.clear() : undefined));
+    flushed.then(
+      () => answer(true),
+      (error: unknown) => rows.onError(error),
+    );
   }
 
   #onChanges(

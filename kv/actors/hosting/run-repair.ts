@@ -4,9 +4,12 @@ import { log } from '../../coordination/log-messages.ts';
 import { decodeValue } from '../../key.ts';
 import { REPAIR, RETRY, type ActorAnswer, type ActorCall } from '../call.ts';
 import type { Runner } from '../calls/runner.ts';
+import type { Turns } from '../calls/turns.ts';
+import { beginErasure, finishErasure } from '../messages/erasure.ts';
 import { returned } from '../outcome.ts';
 import type { Transaction } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
+import type { HostedShard } from './hosted-shard.ts';
 import { planRepair, type Repair } from './repair.ts';
 
 export interface RepairedActor {
@@ -15,10 +18,16 @@ export interface RepairedActor {
   readonly runner: Runner;
   /** The method that has the turn. */
   readonly running: Transaction | null;
-  onDiscarded(id: string): void;
+  readonly turns: Turns;
+  readonly shard: HostedShard;
+  /** Resolves when the messages that this thread has sent so far are stored. */
+  whenSent(): Promise<unknown>;
 }
 
-const repairIn = ({ args }: ActorCall): Repair => (decodeValue(args) as [Repair])[0];
+/** Unlike `RETRY`, it reaches the caller, which sends the repair again. */
+const AGAIN: ActorAnswer = { kind: 'retry', mayHaveRun: false };
+
+export const repairIn = ({ args }: ActorCall): Repair => (decodeValue(args) as [Repair])[0];
 
 /**
  * Retries or discards a message beside the running method, during which no message leaves its queue. Resolves to
@@ -26,6 +35,16 @@ const repairIn = ({ args }: ActorCall): Repair => (decodeValue(args) as [Repair]
  */
 export async function repairWithoutTurn(actor: RepairedActor, call: ActorCall): Promise<ActorAnswer> {
   const [repair, { record, runner, running }] = [repairIn(call), actor];
+  if (repair.kind === 'erase')
+    return runner.once(call, async (finish) =>
+      (await erase(actor, repair.by)) ? finish(returned(REPAIR, true)) : AGAIN,
+    );
+  if (repair.kind === 'cancel') {
+    // The message may still be in the mailbox.
+    if (!(await actor.shard.intake.drain())) return AGAIN;
+    const holder = actor.running;
+    return holder === null ? RETRY : runRepair(actor, call, () => actor.running === holder);
+  }
   if (!('id' in repair)) return RETRY;
   if (repair.id === runner.messageId) {
     if (repair.kind === 'discard') runner.cancel();
@@ -44,16 +63,36 @@ export function runRepair(
 ): ActorAnswer | Promise<ActorAnswer> {
   const { at, record, runner } = actor;
   return runner.once(call, async (finish) => {
-    const repair = repairIn(call);
+    const repair = repairIn(call) as Exclude<Repair, { kind: 'erase' }>;
     const { kind, by } = repair;
-    const apply = await planRepair(record, repair);
+    const apply = await planRepair(record, repair, runner.messageId);
     if (!isPlanValid()) return RETRY;
     if (apply === null) return finish(returned(REPAIR, false));
     apply();
     record.touch();
-    if (repair.kind === 'discard') actor.onDiscarded(repair.id);
     if (kind === 'replace' || kind === 'destroy') actor.runner.instance.close();
     if (by !== undefined) log(at, { code: 'actor_repaired', actor: runner.instance.label, action: kind, by });
     return finish(returned(REPAIR, true));
+  });
+}
+
+/**
+ * Ends the stored work that is running, lets the calls finish that have arrived earlier, and erases the actor. Resolves
+ * to false if its shard has begun to move while earlier messages may be in the mailbox.
+ */
+export async function erase(actor: RepairedActor, by?: string): Promise<boolean> {
+  const { at, record, turns, shard } = actor;
+  const { label, profile } = actor.runner.instance;
+  beginErasure(record, at.env.systemTime());
+  if (actor.running?.isStored === true) actor.runner.cancel();
+  for (let left = turns.calls.size; left > 0; left--) await turns.perform(() => undefined);
+  return turns.perform(async () => {
+    actor.runner.cancel();
+    // The actor's own messages to itself are earlier messages too.
+    await actor.whenSent();
+    const isDrained = await shard.intake.drain();
+    await finishErasure(record, profile.definition.type);
+    if (by !== undefined) log(at, { code: 'actor_repaired', actor: label, action: 'erase', by });
+    return isDrained;
   });
 }

@@ -14,34 +14,45 @@ export interface Decisions {
 
 /** Resolves to null if the actor has no such message. No message may leave a queue meanwhile. */
 export async function findMessage(record: ActorRecord, id: string): Promise<Decisions | null> {
-  const { notes, mail, rows } = record;
+  const { notes, mail, rows, keys } = record;
   const timer = record.timers.find(({ parkedId }) => parkedId === id);
   if (timer !== undefined) {
-    const again = { ...timer, dueMs: 0, failures: 0, parkedId: undefined, isSuspended: undefined };
+    const again = {
+      ...timer,
+      dueMs: 0,
+      failures: 0,
+      parkedId: undefined,
+      isSuspended: undefined,
+      isOverdue: undefined,
+    };
     return {
       retry: () => (record.timers = record.timers.map((one) => (one === timer ? again : one))),
       discard: () => (record.timers = record.timers.filter((one) => one !== timer)),
     };
   }
   const row = notes.parked === undefined ? null : await rows.get(record.parkedKey(id));
-  const parked = row === null ? null : parkedIn(row).message;
+  const parked = row === null ? null : await keys.verified(parkedIn(row).message);
   // A message that waits for a deploy is still in the inbox.
   if (parked !== null && parked.awaitsDeployMs === undefined) {
     const retry = (): void => {
       record.unpark(id);
       delete notes.retryMs;
       const message = encodeMessage({ ...parked, attempts: undefined });
-      if (mail.inbox.count === 0) record.addToInbox(message, parked.sentMs);
+      keys.report({ ...parked, attempts: undefined }, 'waiting');
+      if (parked.isReaction === true) record.addTo(mail.tasks, parked.sentMs, message);
+      else if (mail.inbox.count === 0) record.addToInbox(message, parked.sentMs);
       else record.addTo(mail.inbox, Math.max(0, mail.inbox.firstMs - 1), message);
     };
-    return { retry, discard: () => record.unpark(id) };
+    return { retry, discard: () => (record.unpark(id), keys.report(parked, 'canceled')) };
   }
   for (const queue of [mail.inbox, mail.tasks, mail.delayed].filter(({ count }) => count > 0))
     for await (const [key, value] of scanRows(rows.page, rangeOfPrefix(queue.prefix))) {
-      const message = messageIn(value);
-      if (message.id !== id) continue;
+      if (messageIn(value).id !== id) continue;
+      const message = await keys.verified(messageIn(value));
       const discard = (): void => {
+        mail.running?.get(key)?.abort();
         queue.remove(key);
+        keys.report(message, 'canceled');
         if (queue === mail.inbox && message.retryMs !== undefined) delete notes.retryMs;
         if (parked !== null) withdrawReport(record, id);
       };
@@ -49,7 +60,7 @@ export async function findMessage(record: ActorRecord, id: string): Promise<Deci
         queue.replace(key, encodeMessage({ ...message, retryMs: undefined }));
         delete notes.retryMs;
       };
-      return { retry: parked === null ? null : retry, discard };
+      return { retry: parked === null || queue !== mail.inbox ? null : retry, discard };
     }
   return null;
 }

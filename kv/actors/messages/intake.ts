@@ -1,7 +1,7 @@
 /** Puts the messages that reach one shard into the inboxes of its actors, each once (PROTOCOL.md, 11.16 to 11.18). */
 import type { Env } from '../../../runtime/index.ts';
 import type { Entry, Mailboxes } from '../../shards/mailboxes.ts';
-import { LOG_STREAM, parcelsIn, sentMsIn, type Parcel } from '../message.ts';
+import { LOG_STREAM, parcelsIn, messageIn, type Parcel } from '../message.ts';
 import type { RecordStore } from '../storage/record-store.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { SESSION_MS } from '../storage/results.ts';
@@ -47,11 +47,14 @@ export class Intake {
       const parcel = parcels[i] as Parcel;
       if (stream !== null && parcel[0] <= (this.#shard.received.get(stream)?.[0] ?? '')) continue;
       const record = host.find(parcel[1]);
-      if (record === undefined) return this.#loadAndAccept(stream, parcels, i);
+      const [position, , isDelayed, row] = parcel;
+      const message = messageIn(row);
+      if (record?.keys.load(message) !== null) return this.#loadAndAccept(stream, parcels, i);
       host.store.rows.endTransaction();
-      const [position, , isDelayed, message] = parcel;
-      if (isDelayed) record.addTo(record.mail.delayed, sentMsIn(message), message);
-      else record.addToInbox(message, sentMsIn(message));
+      if (!record.isErasing && record.keys.admit(message)) {
+        if (isDelayed) record.addTo(record.mail.delayed, message.sentMs, row);
+        else record.addToInbox(row, message.sentMs);
+      }
       if (stream === null) this.#shard.taken.add(position);
       else this.#onReceived(stream, position);
       host.store.touchShard(this.#shard);
@@ -74,9 +77,11 @@ export class Intake {
   }
 
   async #loadAndAccept(stream: string | null, parcels: readonly Parcel[], from: number): Promise<boolean> {
-    const keys = new Set(parcels.slice(from, from + LOADED_AHEAD).map(([, key]) => key));
+    const ahead = parcels.slice(from, from + LOADED_AHEAD);
+    const keys = new Set(ahead.map(([, key]) => key));
     const accepted: Promise<{ rest: boolean | Promise<boolean> }> = Promise.resolve().then(async () => {
       const [isLoaded] = await Promise.all(Array.from(keys, (key) => this.#host.load(key, accepted)));
+      await Promise.all(ahead.flatMap(([, key, , row]) => this.#host.find(key)?.keys.load(messageIn(row)) ?? []));
       return { rest: isLoaded === true && this.accept(stream, parcels, from) };
     });
     return (await accepted).rest;

@@ -7,7 +7,7 @@ import { field, fieldsIn } from '../../shards/bytes.ts';
 import type { CommittedRows } from '../../shards/committed-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
 import { encodeMessage, messageIn, type Message } from '../message.ts';
-import { failureOf, threw, valueOf, type Outcome } from '../outcome.ts';
+import { shortened, valueOf, type Outcome } from '../outcome.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { PARKED, tagOf } from '../storage/row-keys.ts';
 
@@ -37,12 +37,10 @@ export interface ParkedRow {
   readonly isBlocking: boolean;
 }
 
-const ERROR_BYTES_MAX = 32 * 1024;
-
 /** Writes the row of a message that has none. `touch` must follow. */
 export function park(record: ActorRecord, { message, outcome, parkedMs, isBlocking }: Omit<ParkedRow, 'key'>): void {
-  const kept = outcome.length > ERROR_BYTES_MAX ? threw(new Error(failureOf(outcome).detail.slice(0, 1000))) : outcome;
-  const row = field(termToText([record.key, parkedMs, isBlocking])) + field(kept) + field(encodeMessage(message));
+  const row =
+    field(termToText([record.key, parkedMs, isBlocking])) + field(shortened(outcome)) + field(encodeMessage(message));
   record.rows.set(record.parkedKey(message.id), row);
   record.notes.parked = (record.notes.parked ?? 0) + 1;
 }
@@ -54,12 +52,21 @@ export function parkedIn(row: string): ParkedRow {
 }
 
 /** Lists the messages of one actor, or of all. Rejects with a `StoreError`. */
-export async function* listParked(committed: CommittedRows, only?: string): AsyncGenerator<ParkedMessage, void> {
+export async function* listParked(
+  committed: CommittedRows,
+  only?: string,
+  names?: ReadonlyMap<string, string>,
+): AsyncGenerator<ParkedMessage, void> {
   const [shard, tag] = only === undefined ? [null, ''] : [shardOfActor(only), tagOf(only)];
-  for await (const [, row] of scanRows((query) => committed.page(shard, query), rangeOfPrefix(PARKED + tag))) {
-    const { key, message, outcome, parkedMs, isBlocking } = parkedIn(row);
-    const { id, method, attempts = 0 } = message;
-    const [args, error] = [decodeValue(message.args) as unknown[], valueOf(outcome)];
-    yield { key, id, method, args, error, attempts, parkedAt: new Date(parkedMs), isBlocking };
-  }
+  for await (const [, row] of scanRows((query) => committed.page(shard, query), rangeOfPrefix(PARKED + tag)))
+    yield describeParked(parkedIn(row), names);
+}
+
+/** `names` has the current names of the methods. */
+export function describeParked(row: ParkedRow, names?: ReadonlyMap<string, string>): ParkedMessage {
+  const { key, message, outcome, parkedMs, isBlocking } = row;
+  const { id, attempts = 0 } = message;
+  const [args, error] = [decodeValue(message.args) as unknown[], valueOf(shortened(outcome))];
+  const method = names?.get(message.method) ?? message.method;
+  return { key, id, method, args, error, attempts, parkedAt: new Date(parkedMs), isBlocking };
 }

@@ -33,6 +33,8 @@ export class Sender implements Stream<Send> {
   #ids = 0;
   /** By shard, until when an entry of one of the application's transactions may appear. */
   readonly #transactionsUntilMs: number[] = [];
+  /** By shard, the latest send. */
+  readonly #latest: (Promise<void> | undefined)[] = [];
 
   constructor(at: Scheduler, router: Router, committed: CommittedRows) {
     this.id = randomId(at.env, 10);
@@ -48,9 +50,14 @@ export class Sender implements Stream<Send> {
 
   /** Resolves when the message is durable. Rejects with a `StoreError`. */
   send(outgoing: Outgoing, backlogMax: number): Promise<void> {
-    return new Promise((onStored, onFailed) =>
+    return (this.#latest[shardOfActor(outgoing.to.key)] = new Promise((onStored, onFailed) =>
       this.#courier.post({ parcel: this.#parcelOf(outgoing), backlogMax, onStored, onFailed }),
-    );
+    ));
+  }
+
+  /** Resolves when the sends so far to the shard of this actor have ended. */
+  async whenSent(key: string): Promise<void> {
+    await this.#latest[shardOfActor(key)]?.catch(() => undefined);
   }
 
   /**

@@ -9,9 +9,13 @@ export class Slots {
     this.#limit = limit;
   }
 
-  /** Takes slots only if they are free and it is next. */
+  /** Whether the slots are free, and no work that waits would get them first. */
+  hasRoom(count = 1): boolean {
+    return (this.#waiting[0]?.[0] ?? Infinity) > count && this.#used + count <= this.#limit();
+  }
+
   tryTake(count = 1): boolean {
-    if ((this.#waiting[0]?.[0] ?? Infinity) <= count || this.#used + count > this.#limit()) return false;
+    if (!this.hasRoom(count)) return false;
     this.#used += count;
     return true;
   }

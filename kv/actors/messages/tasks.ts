@@ -1,16 +1,23 @@
 /** Runs the messages to an actor's read-only methods, outside its turn. A task is a row until it has succeeded. */
 import type { TimerHandle } from '../../../runtime/index.ts';
 import { runReader, type ReadActor } from '../calls/readers.ts';
+import type { Permit } from '../limits/permits.ts';
 import { encodeMessage, messageIn, type Message } from '../message.ts';
 import { hasReturned, type Outcome } from '../outcome.ts';
-import type { Queued } from '../storage/row-queue.ts';
+import { permitFor, runOf, type Claim } from './claim.ts';
+import { withdrawReport } from './decisions.ts';
 import type { Receiver } from './deliverer.ts';
-import { onFailure } from './failures.ts';
+import { onFailure, type Failure } from './failures.ts';
 import { crashOutcome } from './quarantine.ts';
+import { TaskAttempt } from './task-attempt.ts';
 
-interface Running {
-  readonly id: string;
-  readonly discarded: AbortController;
+interface Started {
+  /** The key of its row. */
+  readonly key: string;
+  readonly task: Message;
+  readonly permit: Permit | null;
+  /** Aborts when someone else removes the row. */
+  readonly removed: AbortSignal;
 }
 
 const RUNNING_MAX = 16;
@@ -18,84 +25,107 @@ const RUNNING_MAX = 16;
 export class Tasks {
   readonly #actor: Receiver & ReadActor;
   readonly #onDue: () => void;
-  /** By the key of the row. */
-  readonly #running = new Map<string, Running>();
+  readonly #running = new Map<string, AbortController>();
   #timer: TimerHandle | null = null;
 
   /** `onDue` is called when a task is due beside those that are running. */
   constructor(actor: Receiver & ReadActor, onDue: () => void) {
     this.#actor = actor;
     this.#onDue = onDue;
+    actor.record.mail.running = this.#running;
   }
 
-  /** Whether the actor is in the schedule only because of tasks that are running. */
-  get isBusy(): boolean {
-    if (this.#running.size === 0) return false;
-    if (this.#running.size === RUNNING_MAX) return true;
-    const { at, record } = this.#actor;
-    const next = this.#next;
-    if (next === undefined) return record.mail.tasks.isLoaded;
-    const delayMs = next.atMs - at.env.systemTime();
+  /** The number of tasks that could start. With 0, the actor is in the schedule only for those that are running. */
+  get dueCount(): number {
+    const [{ at, record }, running] = [this.#actor, this.#running];
+    const [{ tasks }, nowMs] = [record.mail, at.env.systemTime()];
+    let count = 0;
     this.#timer?.cancel();
-    this.#timer = delayMs > 0 ? at.env.setTimer(delayMs, this.#onDue, true) : null;
-    return delayMs > 0;
+    for (const { key, atMs } of tasks.loaded) {
+      if (running.has(key)) continue;
+      if (count + running.size >= RUNNING_MAX) return count;
+      if (atMs > nowMs && running.size > 0) {
+        this.#timer = at.env.setTimer(atMs - nowMs, this.#onDue, true);
+        return count;
+      }
+      count += 1;
+    }
+    return count > 0 ? count : Number(running.size === 0 || (!tasks.isLoaded && running.size < RUNNING_MAX));
   }
 
-  /** Runs one task, if one is due. It calls `onStarted` when the next may be started. */
-  async runNext(onStarted: () => void): Promise<void> {
-    const { at, record, quarantine, turns } = this.#actor;
+  /** Runs one task, if one is due. It calls `onTaken` when the next may be started. */
+  async runNext(claim: Claim, onTaken: () => void): Promise<void> {
+    const actor = this.#actor;
+    const { at, record, quarantine } = actor;
     const { tasks } = record.mail;
-    if (this.#next === undefined && !tasks.isLoaded) {
+    if (record.nextTask === undefined && !tasks.isLoaded) {
       await tasks.load();
       record.touch();
     }
-    const row = this.#next;
-    if (row === undefined || row.atMs > at.env.systemTime() || !quarantine.isOpen) return;
+    const row = record.nextTask;
+    const mayStart = quarantine.isOpen && !record.isErasing && this.#running.size < RUNNING_MAX;
+    if (row === undefined || row.atMs > at.env.systemTime() || !mayStart) return;
     const task = messageIn(row.value);
-    const running: Running = { id: task.id, discarded: new AbortController() };
-    const { signal } = running.discarded;
-    this.#running.set(row.key, running);
-    onStarted();
-    const run = async (): Promise<void> => {
-      const outcome = await this.#attempt(task, signal);
-      await turns.perform(() => signal.aborted || this.#finish(row.key, task, outcome));
-    };
-    const runSuspect = async (): Promise<void> => {
-      const crash = crashOutcome(task);
-      if (crash !== null) return turns.perform(() => void (signal.aborted || this.#finish(row.key, task, crash)));
-      if (signal.aborted || !quarantine.isOpen) return;
-      tasks.replace(row.key, encodeMessage({ ...task, starts: (task.starts ?? 0) + 1 }));
-      record.touch();
-      await run();
-      await record.whenDurable();
-    };
-    await (quarantine.suspects(task, row.atMs) ? quarantine.run(task, runSuspect) : run());
+    const permit = permitFor(actor, claim, task, true);
+    if (permit === undefined) return;
+    const removal = new AbortController();
+    const started: Started = { key: row.key, task, permit, removed: removal.signal };
+    this.#running.set(row.key, removal);
+    onTaken();
+    await (quarantine.suspects(task, row.atMs)
+      ? quarantine.run(task, () => this.#runSuspect(started))
+      : this.#run(started, task.starts));
     this.#running.delete(row.key);
     this.#timer?.cancel();
   }
 
-  /** Aborts a task whose row an operator has just removed, so that its end does not remove the row again. */
-  onDiscarded(id: string): void {
-    for (const running of this.#running.values()) if (running.id === id) running.discarded.abort();
+  async #runSuspect(started: Started): Promise<void> {
+    const [{ record, quarantine }, { key, task, removed }] = [this.#actor, started];
+    const [outcome, starts] = [crashOutcome(task), (task.starts ?? 0) + 1];
+    if (outcome !== null) return this.#inTurn(started, () => this.#finish(key, task, { outcome, run: undefined }));
+    if (removed.aborted || !quarantine.isOpen) return;
+    record.mail.tasks.replace(key, encodeMessage({ ...task, starts }));
+    record.touch();
+    await record.whenDurable();
+    await this.#run(started, starts);
+    await record.whenDurable();
   }
 
-  get #next(): Queued | undefined {
-    return this.#actor.record.mail.tasks.loaded.find(({ key }) => !this.#running.has(key));
+  async #run(started: Started, starts: number | undefined): Promise<void> {
+    const [actor, { key, task, permit, removed }] = [this.#actor, started];
+    const { definition, record, runner } = actor;
+    if (!definition.readOnly.has(task.method)) return this.#inTurn(started, () => this.#runAsMessage(started));
+    const attempt = new TaskAttempt(actor, key, task, starts, removed);
+    const run = runOf(actor, task, permit, attempt);
+    const outcome = await runReader(actor, runner.invocationOf(task, run), removed);
+    return this.#inTurn(started, () => {
+      if (hasReturned(outcome)) record.keys.complete(task, outcome);
+      this.#finish(key, attempt.message, { outcome, run });
+    });
   }
 
-  /** Resolves to null if this version of the class runs the method in the actor's turn. */
-  async #attempt(task: Message, signal: AbortSignal): Promise<Outcome | null> {
-    const { definition, runner } = this.#actor;
-    if (definition.readOnly.has(task.method)) return runReader(this.#actor, runner.invocationOf(task), signal);
-    return runner.refusalOf(task.method);
+  /** For a method that this version of the class runs in the actor's turn, or that it lacks. */
+  #runAsMessage({ key, task, permit }: Started): void | Promise<void> {
+    const actor = this.#actor;
+    const { record, runner, definition } = actor;
+    const run = runOf(actor, task, permit);
+    if (task.isReaction === true || !definition.methods.has(task.method))
+      return runner.deliver(task, run, (outcome: Outcome) => this.#finish(key, task, { outcome, run }));
+    withdrawReport(record, task.id);
+    record.mail.tasks.remove(key);
+    record.addToInbox(encodeMessage(task), task.sentMs);
   }
 
-  #finish(key: string, task: Message, outcome: Outcome | null): void {
+  #inTurn({ removed }: Started, work: () => void | Promise<void>): Promise<void> {
+    return this.#actor.turns.perform(() => (removed.aborted ? undefined : work()));
+  }
+
+  #finish(key: string, task: Message, end: Failure): void {
     const { record } = this.#actor;
+    withdrawReport(record, task.id);
     record.mail.tasks.remove(key);
     record.touch();
-    if (outcome === null) return record.addToInbox(encodeMessage(task), task.sentMs);
-    const next = hasReturned(outcome) ? null : onFailure(this.#actor, task, outcome, false);
+    const next = hasReturned(end.outcome) ? null : onFailure(this.#actor, task, end, false);
     if (next !== null) record.addTo(record.mail.tasks, next.retryMs, encodeMessage(next));
   }
 }

@@ -2,10 +2,10 @@
 import { decodeValue } from '../../key.ts';
 import { firstStringOf } from '../../order.ts';
 import type { Row } from '../../shards/pages.ts';
-import { encodeKeyRow } from '../calls/idempotency.ts';
 import { encodeEvent } from '../events/event-log.ts';
 import { encodeMessage, type Message } from '../message.ts';
 import { park } from '../messages/parked.ts';
+import { encodeKeyRow } from '../storage/idempotency.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { eventKey, IDEMPOTENCY_KEYS, storagePrefix } from '../storage/row-keys.ts';
 import {

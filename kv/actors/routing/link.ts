@@ -4,6 +4,7 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Changes } from '../../shards/pages.ts';
 import type { ActorAnswer, SentCall } from '../call.ts';
+import type { Grant, PermitRequest } from '../limits/exchange.ts';
 import type { Parcel } from '../message.ts';
 
 /** By kind, a request and its answer. */
@@ -12,6 +13,14 @@ export interface Exchanges {
   /** The answer says whether the parcels are durable in their inboxes. */
   mail: readonly [readonly [shard: number, stream: string, mustDrain: boolean, parcels: readonly Parcel[]], boolean];
   changes: readonly [ChangesRequest, Changes | null];
+  /** The answer is null if the host is not the limiter, or needs a request that is whole. */
+  permits: readonly [PermitRequest, readonly Grant[] | null];
+  /** The limiter tells a client that it has grants to collect. */
+  offer: readonly [PermitRequest['kind'], true];
+  /** Asks the holder of a log to store the messages in its outbox so far, and perhaps to clear the log. */
+  flush: readonly [readonly [log: number, mustClear: boolean], boolean];
+  /** Asks a host to read the map, which has changed. */
+  map: readonly [null, boolean];
   /** A host tells another how many of its actors have parked messages, and how many are blocked. */
   parked: readonly [readonly [host: Pid, parked: number, blocked: number], true];
 }

@@ -18,7 +18,7 @@ import { countRun, type RunCount } from '../../coordination/run-counts.ts';
 import { StoreError } from '../../errors.ts';
 import { unwrapChecked, decodeValue, encodeValue } from '../../key.ts';
 import type { SortKey } from '../../order.ts';
-import { construct, type Actor, type ActorContext, type ActorMessageOptions } from '../actor.ts';
+import { construct, type Actor, type ActorContext, type ActorMessageOptions, type RunMember } from '../actor.ts';
 import { labelOf } from '../address.ts';
 import { OPEN, type PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
@@ -40,7 +40,7 @@ import { OpenedState } from './opened-state.ts';
 import type { ClassProfile } from './profile.ts';
 import { RunningMethods } from './running-methods.ts';
 import { Snapshot, tryEncode } from './snapshot.ts';
-import { Transaction, type TransactionOwner, type Writes } from './transaction.ts';
+import { Transaction, type RunningTask, type StoredRun, type TransactionOwner, type Writes } from './transaction.ts';
 
 export interface Invocation {
   readonly callId: string;
@@ -51,6 +51,7 @@ export interface Invocation {
   /** The timer that has fired. The transaction removes it. */
   readonly timer?: ActorTimer;
   readonly isMessage?: boolean;
+  readonly stored?: StoredRun | undefined;
   readonly trace?: unknown;
 }
 
@@ -165,7 +166,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
    * The actor must be active.
    */
   mayWait({ method, timer }: Invocation): boolean {
-    return timer !== undefined || method === ON_ACTIVATE || isAsync(this.#active?.object[method]);
+    return timer !== undefined || method === ON_ACTIVATE || isAsync(this.#active?.object[this.#nameOf(method)]);
   }
 
   /** The actor must be active. Never throws. The result is a promise only if the method is asynchronous. */
@@ -174,7 +175,6 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const { method, timer } = invocation;
     const timers = timer === undefined ? this.#record.timers : this.#record.timers.filter((one) => one !== timer);
     const transaction = new Transaction(this, invocation, this.#label(method), timers);
-    transaction.isStored = timer !== undefined || invocation.isMessage === true;
     const assertNoLostChange = active.aliases.watchOriginals();
     const end = (outcome: Outcome): T => {
       this.#running.writer = null;
@@ -188,7 +188,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     };
     const onReturn = (value: unknown): T =>
       end(this.#commit(active, transaction, resultOf(invocation, value), assertNoLostChange));
-    const onThrow = (error: unknown): T => end(threw(error));
+    const onThrow = (error: unknown): T => end(thrownIn(invocation, error));
     let result: unknown;
     this.#running.writer = transaction;
     try {
@@ -213,7 +213,6 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const transaction = new Transaction(this, invocation, this.#label(method), []);
     const snapshot = (transaction.snapshot = new Snapshot(active.state.encoded, rows, signal));
     const { label } = transaction;
-    transaction.isStored = isMessage === true;
     const onReturn = (value: unknown): Outcome => {
       if (snapshot.isChanged)
         throw actorError('actor_read_only', 'not-applied', { call: label, operation: 'a change of state' });
@@ -222,7 +221,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const run = async (): Promise<unknown> => await this.#callMethod(active, invocation, transaction);
     return () =>
       run()
-        .then(onReturn, threw)
+        .then(onReturn, (error: unknown) => thrownIn(invocation, error))
         .catch(outcomeOfError)
         .then((outcome) => (this.#count(isMessage === true ? 'task' : 'call', outcome), outcome))
         .finally(() => this.#running.onReaderEnded(transaction));
@@ -275,20 +274,43 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     log(this.#at, { code: 'actor_late_change', actor: this.label, isKept });
   }
 
-  setTimer(name: string, delayMs: number, method: string, args: readonly unknown[]): void {
+  runMember(name: RunMember): unknown {
+    const method = this.#running.findOwn(name);
+    const task = method?.stored?.task;
+    if (name === 'attempt') return method?.stored?.attempt;
+    if (name === 'progress') return task?.progress === undefined ? undefined : decodeValue(task.progress);
+    return (progress: unknown): Promise<void> => {
+      assertArgument(
+        'saveProgress',
+        'the caller',
+        task !== undefined,
+        'a task, which is a message to a readOnly method',
+      );
+      const encoded = unwrapChecked('saveProgress', encodeValue(progress, 'progress'));
+      return (task as RunningTask).saveProgress(assertItemSize('saveProgress', 'progress', encoded));
+    };
+  }
+
+  setTimer(name: string, when: number | Date, method: string, args: readonly unknown[]): void {
     const transaction = this.#current('after');
-    const form = "after('name', delayMs, 'method', ...args)";
+    const [form, nowMs] = ["after('name', delayMs, 'method', ...args)", this.#at.env.systemTime()];
+    const delayMs = types.isDate(when) ? when.getTime() - nowMs : when;
     assertArgument('after', 'name', typeof name === 'string', `a string, as in ${form}`);
-    assertArgument('after', 'delayMs', DELAY[0](delayMs), `${DELAY[1]}, as in ${form}`);
-    const isMethod = this.profile.definition.methods.has(method);
-    assertArgument('after', 'method', isMethod, `the name of a method of the actor, not of a field, as in ${form}`);
+    assertArgument('after', 'delayMs', DELAY[0](delayMs), `a valid Date or ${DELAY[1]}, as in ${form}`);
+    const stored = this.profile.definition.storedNames.get(method) as string;
+    assertArgument(
+      'after',
+      'method',
+      (stored as unknown) !== undefined,
+      `the name of a method of the actor, not of a field, as in ${form}`,
+    );
     // The time is part of the call id, so it must differ from that of a timer which is setting itself again.
-    const dueMs = Math.ceil(this.#at.env.systemTime() + Math.max(1, delayMs));
+    const dueMs = Math.ceil(nowMs + Math.max(1, delayMs));
     const encoded = unwrapChecked('after', encodeValue(args, 'args'));
     this.cancelTimer(name);
     transaction.timers = [
       ...transaction.timers,
-      { name, method, args: encoded, dueMs, firstDueMs: dueMs, failures: 0 },
+      { name, method: stored, args: encoded, dueMs, firstDueMs: dueMs, failures: 0 },
     ];
   }
 
@@ -312,9 +334,10 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
   }
 
   emit(event: unknown): void {
-    const transaction = this.#current('emit');
+    const to = this.#running.findOwn('emit')?.stored?.task ?? this.#current('emit');
     const encoded = assertItemSize('emit', 'event', unwrapChecked('emit', encodeValue(event, 'event')));
-    transaction.write(encoded.length).events.push(encoded);
+    if (to instanceof Transaction) to.write(encoded.length).events.push(encoded);
+    else to.emit(encoded);
   }
 
   sender(to: object, key: string, options: ActorMessageOptions): object {
@@ -335,7 +358,9 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
   #callMethod({ object, open }: ActiveObject, invocation: Invocation, transaction: Transaction): unknown {
     const { method, args, trace, isMessage = false } = invocation;
     const run = (): unknown => {
-      const result = method === ON_ACTIVATE ? open() : object[method]?.(...(decodeValue(args) as unknown[]));
+      const values = decodeValue(args) as unknown[];
+      invocation.stored?.onStart?.();
+      const result = method === ON_ACTIVATE ? open() : object[this.#nameOf(method)]?.(...values);
       if (!isThenable(result) || transaction.ownPromises?.includes(result) === true) return result;
       if (transaction.snapshot !== null) this.#running.onReaderWaits(transaction);
       else if (!this.mayWait(invocation)) {
@@ -360,6 +385,10 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     countRun(this.#at, kind, this.profile.definition.type, hasReturned(outcome) ? 'done' : 'failed');
   }
 
+  #nameOf(method: string): string {
+    return this.profile.definition.methods.get(method) ?? method;
+  }
+
   #label(method: string): string {
     return `${this.label}.${method}`;
   }
@@ -376,7 +405,9 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const { profile, key } = this;
     const aliases = new Aliases(this.label);
     const lend = profile.constructorReadsState(key) ? aliases.lend : undefined;
-    const object = construct(profile.definition.Class, this, lend) as ActiveObject['object'];
+    const object = construct(profile.definition.create, this, lend) as ActiveObject['object'];
+    const { Class } = profile.definition;
+    assertArgument('actors', 'options.create', object instanceof Class, `a function that returns a new ${Class.name}`);
     if (Object.hasOwn(object, 'stateVersion') && Object.hasOwn(object, 'migrations'))
       throw actorError('actor_version_not_static', 'not-applied', { actor: this.label });
     const opened = new OpenedState(profile, key, object['state']);
@@ -403,7 +434,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     record.rows.endTransaction();
     try {
       outcome = returned(label, method === ON_ACTIVATE ? null : result);
-      if (isDestroying) return (this.#apply(writes), this.#erase(), outcome);
+      if (isDestroying) return (this.#apply(writes), this.#destroy(), outcome);
       this.#running.assertNothingLost(transaction);
       assertNoLostChange();
       const encoded = encodeState(label, active.state.value, timers);
@@ -457,9 +488,9 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     });
   }
 
-  #erase(): void {
+  #destroy(): void {
     this.close();
-    this.#change((record) => record.erase());
+    this.#change((record) => record.destroy());
   }
 
   #change(change: (record: ActorRecord) => void): void {
@@ -472,6 +503,11 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
 function resultOf({ isMessage, timer }: Invocation, value: unknown): unknown {
   const isOptional = isMessage === true || timer !== undefined;
   return isOptional && value !== undefined && tryEncode(value) === null ? undefined : value;
+}
+
+function thrownIn({ stored }: Invocation, error: unknown): Outcome {
+  if (stored !== undefined) stored.error = error;
+  return threw(error);
 }
 
 /** The tag, unlike `util.types.isAsyncFunction`, also recognizes a function that is bound or behind a proxy. */

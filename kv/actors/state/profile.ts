@@ -3,7 +3,7 @@ import { decodeValue } from '../../key.ts';
 import { construct, type Actor, type ActorContext } from '../actor.ts';
 import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
-import type { Definition } from '../options.ts';
+import type { Definition } from '../definition.ts';
 import type { Fields } from './fields.ts';
 import { Repeatability } from './repeatable.ts';
 
@@ -38,7 +38,7 @@ export class ClassProfile {
 
   /** Creates an object that never gets a call. See `construct`. */
   constructIdle(key: string, lend?: (state: unknown) => unknown): Fields {
-    const { type, Class } = this.definition;
+    const { type, create } = this.definition;
     const refuse = (operation: string): never => {
       throw actorError('actor_outside_call', 'not-applied', { actor: labelOf(type, key), operation });
     };
@@ -48,6 +48,7 @@ export class ClassProfile {
       key,
       signal,
       callId: '',
+      runMember: () => undefined,
       setTimer: () => refuse('after'),
       cancelTimer: () => refuse('cancelTimer'),
       sender: () => refuse('send'),
@@ -57,7 +58,7 @@ export class ClassProfile {
       writeRow: refuse,
     };
     try {
-      return construct(Class, context, lend) as Actor & Fields;
+      return construct(create, context, lend) as Actor & Fields;
     } finally {
       ended.abort();
     }

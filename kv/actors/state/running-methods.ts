@@ -52,6 +52,17 @@ export class RunningMethods {
     return reader ?? this.writer;
   }
 
+  /** Like `find`, for what differs between tasks. The result may have ended. */
+  findOwn(operation: string): Transaction | null {
+    const named = this.#inContext;
+    // A callback that an earlier task has left behind must not be taken for the task that is running now.
+    if (named !== undefined && (named.isRunning || named.isStored || this.isLate)) return named;
+    const tasks = [...(this.#readers ?? [])].filter(({ isStored }) => isStored);
+    const [one = null, other] = this.writer === null ? tasks : [this.writer, ...tasks];
+    if (one !== null && other !== undefined) throw ambiguous(operation, one, other);
+    return one;
+  }
+
   /** Like `find`, for an operation that only the writer may use. */
   findChanging(operation: string): Transaction | null {
     return this.#inContext?.isRunning === true || this.isLate

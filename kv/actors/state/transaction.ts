@@ -1,5 +1,6 @@
 /** One run of an actor's method, which is also the async context of the code that the method starts. */
 import { gateInContext, gateOnStack, type OutputGate } from '../../calls/output-gate.ts';
+import type { StoreError } from '../../errors.ts';
 import type { SortKey } from '../../order.ts';
 import type { PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
@@ -9,9 +10,9 @@ import type { Snapshot } from './snapshot.ts';
 
 /** Calls that are not awaited can form a chain of any length. */
 const PATH_MAX = 32;
-const WRITTEN_BYTES_MAX: number = 16 << 20;
+export const WRITTEN_BYTES_MAX: number = 16 << 20;
 /** The size of a row, an event or a message without its contents. */
-const ITEM_BYTES = 64;
+export const ITEM_BYTES = 64;
 
 export interface TransactionOwner {
   /** Returns null if the calls that have finished are durable. */
@@ -29,6 +30,29 @@ export interface Writes {
   bytes: number;
 }
 
+/** One attempt of a message, a task or a timer. */
+export interface StoredRun {
+  /** It starts at 1. */
+  readonly attempt: number;
+  /** Called directly before the method. */
+  readonly onStart?: (() => void) | undefined;
+  readonly task?: RunningTask | undefined;
+  /** What the method has thrown, with its prototype and all its fields. */
+  error?: unknown;
+}
+
+/** What a task does outside the actor's turn. The methods throw `aborted` when the attempt has ended. */
+export interface RunningTask {
+  /** The encoded value that was saved last. */
+  readonly progress: string | undefined;
+  /** Set when its actor is being erased. */
+  readonly refusal: StoreError | null;
+  emit(event: string): void;
+  /** Resolves when the value is durable, and with it all events so far. */
+  saveProgress(progress: string): Promise<void>;
+  end(): void;
+}
+
 export class Transaction implements OutputGate {
   readonly owner: TransactionOwner;
   readonly callId: string;
@@ -40,8 +64,8 @@ export class Transaction implements OutputGate {
   writes: Writes | null = null;
   /** What a read-only method sees. */
   snapshot: Snapshot | null = null;
-  /** Whether it runs for a message or a timer, which the store has already accepted. */
-  isStored = false;
+  /** Set if it runs for a message or a timer, which the store has already accepted. */
+  readonly stored: StoredRun | undefined;
   isDestroying = false;
   isRunning = true;
   hasReadCallId = false;
@@ -54,7 +78,12 @@ export class Transaction implements OutputGate {
 
   constructor(
     owner: TransactionOwner,
-    { callId, method, path }: Pick<Transaction, 'callId' | 'method' | 'path'>,
+    {
+      callId,
+      method,
+      path,
+      stored,
+    }: Pick<Transaction, 'callId' | 'method' | 'path'> & { stored?: StoredRun | undefined },
     label: string,
     timers: readonly ActorTimer[],
   ) {
@@ -64,6 +93,11 @@ export class Transaction implements OutputGate {
     this.method = method;
     this.path = path;
     this.timers = timers;
+    this.stored = stored;
+  }
+
+  get isStored(): boolean {
+    return this.stored !== undefined;
   }
 
   /** Extends a path by this transaction. By default, the result is the path of the calls that it makes. */
@@ -72,7 +106,10 @@ export class Transaction implements OutputGate {
   }
 
   whenOpen(): Promise<void> | null {
-    return this.snapshot === null ? this.owner.whenDurable(this.isRunning) : null;
+    if (this.snapshot === null) return this.owner.whenDurable(this.isRunning);
+    // A task that ignores its signal would otherwise bring its actor back with a message.
+    const refusal = this.isRunning ? this.stored?.task?.refusal : null;
+    return refusal == null ? null : Promise.reject(refusal);
   }
 
   /** Makes room for one more item. @throws `invalid_value` */

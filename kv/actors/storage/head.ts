@@ -20,8 +20,10 @@ export interface ActorTimer {
   readonly starts?: number | undefined;
   /** Its id among the parked messages. */
   readonly parkedId?: string | undefined;
-  /** It has ended its OS process too often, and waits for an operator. */
+  /** It has ended its OS process too often or its failure was final, and it waits for an operator. */
   readonly isSuspended?: boolean | undefined;
+  /** It has waited for a deploy for so long that it is reported like a parked message. */
+  readonly isOverdue?: boolean | undefined;
 }
 
 /** What the class that wrote a state knew about it. */
@@ -34,6 +36,8 @@ export interface StateLayout {
   readonly replaced: readonly string[];
 }
 
+export type Lanes = readonly [inbox: string, tasks: string];
+
 /** What few actors have. All times are system times. */
 export interface Notes {
   /** `destroy` begins a new generation of the actor's storage. */
@@ -42,6 +46,10 @@ export interface Notes {
   rowWrites?: number;
   /** When to delete the rows of earlier generations. */
   sweepMs?: number;
+  /** An erasure has begun and not ended. The actor is loaded then, which continues the erasure. */
+  eraseMs?: number;
+  /** The lanes of the shard's schedules that have its inbox and its tasks, unless both are the default one. */
+  lanes?: Lanes;
   /** When to remove the idempotency keys and events that have expired. */
   expiresMs?: number;
   /** Format 1 has forgotten the idempotency keys that were first sent until then. */

@@ -7,32 +7,57 @@ import { rangeOfPrefix } from '../../order.ts';
 import { bytesOfText } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
-import { encodeHead, headIn, stateVersionOf } from './head.ts';
+import { DEFAULTS } from '../definition.ts';
+import { encodeHead, headIn, stateVersionOf, type Lanes } from './head.ts';
 import { ActorRecord, type RecordKeeper } from './record.ts';
-import { headKey, shardKey, SHARDS } from './row-keys.ts';
-import type { RowQueue } from './row-queue.ts';
-import { ShardRecord } from './shard-record.ts';
+import { headKey, lanePrefix, shardKey, SHARDS } from './row-keys.ts';
+import { SCHEDULES, ShardRecord } from './shard-record.ts';
+
+/** What only a host knows, because it has the class. */
+export interface RecordHost {
+  readonly retentionMs: number;
+  /** The lanes that the actor belongs in, or undefined if both are the default one. */
+  lanesOf(record: ActorRecord): Lanes | undefined;
+  /** Called when a schedule of a shard has got a row. */
+  onScheduled(schedule: number, shard: ShardRecord, lane: string): void;
+}
+
+const NO_HOST: RecordHost = {
+  retentionMs: DEFAULTS.retentionMs,
+  lanesOf: (record) => record.notes.lanes,
+  onScheduled: () => undefined,
+};
 
 export class RecordStore implements RecordKeeper {
   readonly rows: OwnedRows;
   readonly env: Env;
-  /** Called when a schedule of a shard has got a row. */
-  onScheduled: ((schedule: number, shard: ShardRecord) => void) | null = null;
+  readonly #host: RecordHost;
   #unsaved: ActorRecord[] = [];
   #unsavedShards: ShardRecord[] = [];
   readonly #unscheduled = new Set<ActorRecord>();
 
-  constructor(rows: OwnedRows, env: Env) {
+  constructor(rows: OwnedRows, env: Env, host: RecordHost = NO_HOST) {
     this.rows = rows;
     this.env = env;
+    this.#host = host;
     rows.beforeClose = () => this.#save();
+  }
+
+  get retentionMs(): number {
+    return this.#host.retentionMs;
   }
 
   /** The shards must have been acquired. */
   async loadShards(shards: readonly number[]): Promise<ShardRecord[]> {
     const stored = new Map<string, string>();
     for await (const [key, row] of scanRows(this.rows.page, rangeOfPrefix(SHARDS))) stored.set(key, row);
-    return shards.map((shard) => new ShardRecord(this.rows, shard, stored.get(shardKey(shard))));
+    const records = shards.map((shard) => new ShardRecord(this.rows, shard, stored.get(shardKey(shard))));
+    const loadLanes = async (record: ShardRecord): Promise<void> => {
+      for await (const [, row] of scanRows(this.rows.page, rangeOfPrefix(lanePrefix(record.number))))
+        record.addLane(row);
+    };
+    await Promise.all(records.filter(({ hadLanes }) => hadLanes).map(loadLanes));
+    return records;
   }
 
   /** There must be no other record of the actor, except one that is durable and is no longer used. */
@@ -55,6 +80,12 @@ export class RecordStore implements RecordKeeper {
     this.rows.reserve(0);
   }
 
+  /** Must be called when an actor may belong in other lanes although it has not changed. */
+  checkLanes(record: ActorRecord): void {
+    const [lanes, stored] = [this.#host.lanesOf(record), record.notes.lanes];
+    if (lanes?.[0] !== stored?.[0] || lanes?.[1] !== stored?.[1]) record.touch();
+  }
+
   /** Brings the schedules and the counts up to date. */
   reschedule(): void {
     if (this.#unscheduled.size === 0) return;
@@ -70,15 +101,20 @@ export class RecordStore implements RecordKeeper {
       (shard.counts[i] as number) += (counts[i] as number) - (counted[i] as number);
       isChanged ||= counts[i] !== counted[i];
     }
+    const lanes = this.#host.lanesOf(record);
     for (let i = 0; i < dueTimes.length; i++) {
-      const [queue, before, dueMs] = [shard.schedules[i] as RowQueue, scheduled[i] ?? null, dueTimes[i] ?? null];
-      if (before === dueMs) continue;
+      const [before, dueMs] = [scheduled[i] ?? null, dueTimes[i] ?? null];
+      const [from, to] = [laneIn(record.notes.lanes, i), laneIn(lanes, i)];
+      if (before === dueMs && (from === to || dueMs === null)) continue;
       isChanged = true;
-      if (before !== null) queue.remove(queue.keyOf(before, record.tag));
+      const former = before === null ? null : shard.change(i, from);
+      former?.remove(former.keyOf(before as number, record.tag));
       if (dueMs === null) continue;
-      queue.add(dueMs, record.tag, bytesOfText(record.key));
-      this.onScheduled?.(i, shard);
+      shard.change(i, to).add(dueMs, record.tag, bytesOfText(record.key));
+      this.#host.onScheduled(i, shard, to);
     }
+    if (lanes !== undefined) record.notes.lanes = lanes;
+    else if (record.notes.lanes !== undefined) delete record.notes.lanes;
     record.scheduled = dueTimes;
     record.counted = counts;
     if (isChanged) this.touchShard(shard);
@@ -92,8 +128,12 @@ export class RecordStore implements RecordKeeper {
       if (hasHead || !isEmpty) rows.set(headKey(record.key), isEmpty ? null : encodeHead(record.toHead()), !hasHead);
       record.hasHead = !isEmpty;
     }
-    for (const shard of this.#unsavedShards) rows.set(shardKey(shard.number), shard.encode());
+    for (const shard of this.#unsavedShards) shard.save();
     this.#unsaved = [];
     this.#unsavedShards = [];
   }
+}
+
+function laneIn(lanes: Lanes | undefined, schedule: number): string {
+  return (schedule === SCHEDULES.inbox ? lanes?.[0] : schedule === SCHEDULES.tasks ? lanes?.[1] : '') ?? '';
 }

@@ -3,15 +3,17 @@ import type { Env } from '../../../runtime/index.ts';
 import { sortable } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { exists, type ActorTimer, type Head, type Notes, type StateLayout } from './head.ts';
+import { IdempotencyKeys } from './idempotency.ts';
 import { ResultLog, SESSION_MS } from './results.ts';
 import { PARKED, QUEUES, tagOf } from './row-keys.ts';
-import { RowQueue } from './row-queue.ts';
+import { RowQueue, type Queued } from './row-queue.ts';
 import type { Counts, ShardRecord } from './shard-record.ts';
 
 /** What saves a record. */
 export interface RecordKeeper {
   readonly rows: OwnedRows;
   readonly env: Env;
+  readonly retentionMs: number;
   onChanged(record: ActorRecord): void;
 }
 
@@ -19,12 +21,14 @@ export interface RecordKeeper {
 export interface Mail extends Readonly<Record<keyof typeof QUEUES, RowQueue>> {
   serial: number;
   latestMs: number;
+  /** By the key of its row, what aborts each task that is running. */
+  running?: Map<string, AbortController>;
 }
 
 const LOADED_MAX = 256;
 /** With this many unfinished tasks, further messages stay in the inbox, where they count as backlog. */
 const TASKS_MAX = 1000;
-const UNSCHEDULED: Head['scheduled'] = [null, null, null, null];
+const UNSCHEDULED: Head['scheduled'] = [null, null, null, null, null];
 
 const orNull = (ms: number): number | null => (ms === Infinity ? null : Math.max(0, Math.ceil(ms)));
 
@@ -50,6 +54,7 @@ export class ActorRecord {
   #timers: readonly ActorTimer[];
   #mail: Mail | null = null;
   #tag: string | null = null;
+  #keys: IdempotencyKeys | null = null;
 
   constructor(keeper: RecordKeeper, shard: ShardRecord, key: string, head: Head | null) {
     this.#keeper = keeper;
@@ -70,6 +75,20 @@ export class ActorRecord {
 
   get tag(): string {
     return (this.#tag ??= tagOf(this.key));
+  }
+
+  get keys(): IdempotencyKeys {
+    return (this.#keys ??= new IdempotencyKeys(this, this.#keeper));
+  }
+
+  /** The first task in memory that is not running. */
+  get nextTask(): Queued | undefined {
+    const { tasks, running } = this.mail;
+    return tasks.loaded.find(({ key }) => running?.has(key) !== true);
+  }
+
+  get isErasing(): boolean {
+    return this.notes.eraseMs !== undefined;
   }
 
   get hasMail(): boolean {
@@ -97,15 +116,15 @@ export class ActorRecord {
 
   /** Whether the inbox must wait for something other than the actor's turn. */
   get isHeld(): boolean {
-    const { blockedBy, retryMs } = this.notes;
-    return blockedBy !== undefined || retryMs !== undefined || (this.#mail?.tasks.count ?? 0) >= TASKS_MAX;
+    const { blockedBy, retryMs, eraseMs } = this.notes;
+    return (blockedBy ?? retryMs ?? eraseMs) !== undefined || (this.#mail?.tasks.count ?? 0) >= TASKS_MAX;
   }
 
   /** Whether the actor has no other rows, and needs no head. */
   get isEmpty(): boolean {
-    const { parked, repairs, expiresMs, sweepMs } = this.notes;
+    const { parked, repairs, expiresMs, sweepMs, eraseMs } = this.notes;
     const mail = this.#mail;
-    if (exists(this) || !this.results.isEmpty || (parked ?? repairs ?? expiresMs ?? sweepMs) !== undefined)
+    if (exists(this) || !this.results.isEmpty || (parked ?? repairs ?? expiresMs ?? sweepMs ?? eraseMs) !== undefined)
       return false;
     return mail === null || mail.inbox.count + mail.delayed.count + mail.tasks.count === 0;
   }
@@ -118,20 +137,24 @@ export class ActorRecord {
 
   get counts(): Counts {
     const [{ parked, blockedBy, overdueId }, mail] = [this.notes, this.#mail];
-    const isBlocked = (blockedBy ?? overdueId) !== undefined;
+    const isBlocked =
+      (blockedBy ?? overdueId) !== undefined ||
+      (parked !== undefined && this.#timers.some(({ isOverdue }) => isOverdue === true));
     return [mail?.inbox.count ?? 0, mail?.tasks.count ?? 0, Number(parked !== undefined), Number(isBlocked)];
   }
 
   /** The times under which the actor belongs in the schedules of its shard. */
   get dueTimes(): Head['scheduled'] {
-    const { retryMs = Infinity, expiresMs = Infinity, sweepMs = Infinity, repairs } = this.notes;
+    const { retryMs = Infinity, expiresMs = Infinity, sweepMs = Infinity, eraseMs, repairs } = this.notes;
+    if (eraseMs !== undefined) return [null, null, null, null, eraseMs];
     const mail = this.#mail;
-    let timerMs = Math.min(retryMs, expiresMs, sweepMs, this.purgeMs ?? Infinity, mail?.delayed.dueMs ?? Infinity);
+    const cleanupMs = repairs === undefined ? Math.min(expiresMs, sweepMs, this.purgeMs ?? Infinity) : 0;
+    let timerMs = Math.min(retryMs, mail?.delayed.dueMs ?? Infinity);
     for (const { dueMs, isSuspended } of this.#timers) if (isSuspended !== true) timerMs = Math.min(timerMs, dueMs);
-    if (repairs !== undefined) timerMs = 0;
-    if (mail === null && timerMs === Infinity) return UNSCHEDULED;
-    const [inboxMs, { isHeld }] = [orNull(mail?.inbox.dueMs ?? Infinity), this];
-    return [isHeld ? null : inboxMs, isHeld ? inboxMs : null, orNull(timerMs), orNull(mail?.tasks.dueMs ?? Infinity)];
+    if (mail === null && timerMs === Infinity && cleanupMs === Infinity) return UNSCHEDULED;
+    const [inboxMs, tasksMs] = [orNull(mail?.inbox.dueMs ?? Infinity), orNull(mail?.tasks.dueMs ?? Infinity)];
+    const { isHeld } = this;
+    return [isHeld ? null : inboxMs, isHeld ? inboxMs : null, orNull(timerMs), tasksMs, orNull(cleanupMs)];
   }
 
   /**
@@ -185,7 +208,7 @@ export class ActorRecord {
   }
 
   /** Deletes what belongs to the actor's class. Messages, idempotency keys and events stay. */
-  erase(): void {
+  destroy(): void {
     const { notes } = this;
     [this.state, this.layout, this.timers] = [null, undefined, []];
     if (notes.rowWrites === undefined) return;

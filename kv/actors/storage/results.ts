@@ -57,6 +57,11 @@ export class ResultLog {
     session[3].push([call.number, outcome]);
   }
 
+  /** Replaces all outcomes, so that a call which is sent again still does not run. */
+  redact(outcome: Outcome): void {
+    for (const session of this.#sessions) for (const entry of session[3]) entry[1] = outcome;
+  }
+
   /** Applies the limits. The result must be encoded before the next call. */
   toStored(env: Env): StoredResults {
     const sessions = this.#sessions;

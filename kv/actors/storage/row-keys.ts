@@ -6,6 +6,8 @@ import { bytesOfText, sortable, textOfBytes } from '../../shards/bytes.ts';
 export const HEADS = 'a';
 export const SHARDS = 's';
 export const PARKED = 'p';
+/** The rows of a type's limiter, which belong to its first shard. */
+export const LIMITER = 'l';
 /** The progress of the migration from format 1 or 2. */
 export const MIGRATION = 'm';
 
@@ -44,8 +46,13 @@ export function eventKey(tag: string, number: number): string {
   return EVENTS + tag + sortable(number);
 }
 
-export function schedulePrefix(schedule: number, shard: number): string {
-  return `w${schedule}${sortable(shard)}`;
+export function schedulePrefix(schedule: number, shard: number, lane = ''): string {
+  return lane === '' ? `w${schedule}${sortable(shard)}` : `v${schedule}${sortable(shard)}${tagOf(lane)}`;
+}
+
+/** The rows that describe the lanes of a shard begin with this, followed by the tag of the lane. */
+export function lanePrefix(shard: number): string {
+  return `g${sortable(shard)}`;
 }
 
 /** The outbox belongs to a log, and not to a shard. */

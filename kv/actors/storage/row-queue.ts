@@ -55,6 +55,10 @@ export class RowQueue {
     return this.loaded.length === this.count;
   }
 
+  get isLoading(): boolean {
+    return this.#loading !== null;
+  }
+
   /** `name` orders the rows of one time. */
   keyOf(atMs: number, name: string): string {
     return this.prefix + sortable(atMs) + name;

@@ -3,8 +3,17 @@ import { createHash } from 'node:crypto';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
 import type { Receiver } from '../messages/deliverer.ts';
-import { CANCELED_MS, nextDeployCheckMs, RETRY_MS_MAX } from '../messages/failures.ts';
-import { park } from '../messages/parked.ts';
+import {
+  awaitsDeploy,
+  CANCELED_MS,
+  nextDeployCheckMs,
+  OVERDUE_MS,
+  pauseAfter,
+  react,
+  RETRY_MS_MAX,
+  type Failure,
+} from '../messages/failures.ts';
+import { park, type ParkedRow } from '../messages/parked.ts';
 import { attemptsAfter, crashOutcome, isCrash } from '../messages/quarantine.ts';
 import { failureCodeOf, failureOf, hasReturned, type Outcome } from '../outcome.ts';
 import type { ActorTimer } from '../storage/head.ts';
@@ -21,7 +30,7 @@ export async function runTimers(actor: Receiver): Promise<void> {
   const due = record.timers.filter(({ dueMs, isSuspended }) => dueMs <= nowMs && isSuspended !== true);
   for (const timer of due.sort((a, b) => a.dueMs - b.dueMs)) {
     const inTurn = (run: typeof runTimer): Promise<unknown> =>
-      turns.perform(() => quarantine.isOpen && record.timers.includes(timer) && run(actor, timer));
+      turns.perform(() => quarantine.isOpen && !record.isErasing && record.timers.includes(timer) && run(actor, timer));
     await (quarantine.suspects(timer, timer.dueMs)
       ? quarantine.run(timer, () => inTurn(runSuspect))
       : inTurn(runTimer));
@@ -30,8 +39,8 @@ export async function runTimers(actor: Receiver): Promise<void> {
 }
 
 async function runSuspect(actor: Receiver, timer: ActorTimer): Promise<void> {
-  const crash = crashOutcome(timer);
-  if (crash !== null) return onFailure(actor, timer, crash);
+  const outcome = crashOutcome(timer);
+  if (outcome !== null) return onFailure(actor, timer, { outcome, run: undefined });
   await runTimer(actor, change(actor.record, timer, { starts: (timer.starts ?? 0) + 1 }));
   await actor.record.whenDurable();
 }
@@ -39,49 +48,57 @@ async function runSuspect(actor: Receiver, timer: ActorTimer): Promise<void> {
 function runTimer(actor: Receiver, timer: ActorTimer): void | Promise<void> {
   const { name, method, args, firstDueMs } = timer;
   const callId = `${labelOf(actor.definition.type, actor.record.key, method)}/${name}@${firstDueMs}`;
-  const { runner } = actor;
+  const [{ runner }, run] = [actor, { attempt: timer.failures + 1 }];
   runner.messageId = timer.parkedId ?? null;
-  return runner.invoke({ callId, method, args, path: [], timer }, (outcome) => {
+  return runner.invoke({ callId, method, args, path: [], timer, stored: run }, (outcome) => {
     runner.messageId = null;
-    if (!hasReturned(outcome) && actor.record.timers.includes(timer)) onFailure(actor, timer, outcome);
+    if (!hasReturned(outcome) && actor.record.timers.includes(timer)) onFailure(actor, timer, { outcome, run });
   });
 }
 
-/** A timer that throws or hangs is reported and keeps being retried. One that ends its OS process is suspended. */
-function onFailure({ at, record, definition }: Receiver, timer: ActorTimer, outcome: Outcome): void {
-  const { name, method, args, firstDueMs } = timer;
+/**
+ * A timer that throws or hangs is reported and keeps being retried. It is suspended if it ends its OS process, or if
+ * the option `retry` parks it.
+ */
+function onFailure(actor: Receiver, timer: ActorTimer, failure: Failure): void {
+  const [{ at, record, definition }, { name, method, firstDueMs }, { outcome }] = [actor, timer, failure];
   const nowMs = Math.ceil(at.env.systemTime());
   const code = failureCodeOf(outcome);
-  if (code === 'state_too_new')
-    return void change(record, timer, { dueMs: nextDeployCheckMs(firstDueMs, nowMs), starts: undefined });
   if (code === 'aborted')
     return void change(record, timer, { dueMs: nowMs + CANCELED_MS, starts: timer.starts && timer.starts - 1 });
+  const fields = { call: labelOf(definition.type, record.key, method), timer: name, ...failureOf(outcome) };
+  if (awaitsDeploy(outcome)) {
+    const isOverdue = nowMs >= firstDueMs + OVERDUE_MS;
+    const next = change(record, timer, { dueMs: nextDeployCheckMs(firstDueMs, nowMs), starts: undefined, isOverdue });
+    if (!isOverdue || timer.parkedId !== undefined) return;
+    const { id } = report(record, next, outcome, nowMs).message;
+    return log(at, { code: 'actor_timer_parked', ...fields, id, attempts: timer.failures, isSuspended: false });
+  }
   const { attempts, starts } = attemptsAfter(timer.failures, outcome);
   // A timer that hangs has held up all calls for minutes, so a short pause would let few of them through.
   const isStuck = code === 'timeout';
-  const retryMs = isStuck ? RETRY_MS_MAX : Math.min(RETRY_MS_MIN * 2 ** (attempts - 1), RETRY_MS_MAX);
-  const isParked = isStuck || attempts >= definition.attemptsMax || timer.parkedId !== undefined;
-  const isSuspended = attempts >= definition.attemptsMax && isCrash(outcome);
-  const fields = { call: labelOf(definition.type, record.key, method), timer: name, ...failureOf(outcome) };
-  const next = change(record, timer, {
-    dueMs: nowMs + retryMs,
-    failures: attempts,
-    starts,
-    isSuspended,
-    parkedId: undefined,
-  });
+  const pause = pauseAfter(actor, failure, { method, attempts }, isStuck ? RETRY_MS_MAX : RETRY_MS_MIN);
+  const isSuspended = pause === 'park' || (attempts >= definition.attemptsMax && isCrash(outcome));
+  const retryMs = pause === 'park' ? 0 : pause;
+  const changes = { dueMs: nowMs + retryMs, failures: attempts, starts, isSuspended, isOverdue: undefined };
+  const next = change(record, timer, { ...changes, parkedId: undefined });
+  const wasParked = timer.parkedId !== undefined && timer.isOverdue !== true;
   if (!isSuspended) log(at, { code: 'actor_timer_failed', ...fields, retryMs });
-  if (!isParked) return;
-  const id = createHash('sha256').update(`${name}@${firstDueMs}`, 'utf16le').digest('hex').slice(0, 30);
-  change(record, next, { parkedId: id });
-  park(record, {
-    message: { id, method, args, sentMs: firstDueMs, attempts },
-    outcome,
-    parkedMs: nowMs,
-    isBlocking: false,
-  });
-  if (timer.parkedId === undefined || isSuspended)
-    log(at, { code: 'actor_timer_parked', ...fields, id, attempts, isSuspended });
+  if (!(isStuck || isSuspended || wasParked || attempts >= definition.attemptsMax)) return;
+  const parked = report(record, next, outcome, nowMs);
+  if (!wasParked) react(actor, parked);
+  if (!wasParked || isSuspended)
+    log(at, { code: 'actor_timer_parked', ...fields, id: parked.message.id, attempts, isSuspended });
+}
+
+/** Lists a timer among the parked messages. */
+function report(record: ActorRecord, timer: ActorTimer, outcome: Outcome, parkedMs: number): Omit<ParkedRow, 'key'> {
+  const { name, method, args, firstDueMs: sentMs, failures: attempts } = timer;
+  const id = createHash('sha256').update(`${name}@${sentMs}`, 'utf16le').digest('hex').slice(0, 30);
+  const parked = { message: { id, method, args, sentMs, attempts }, outcome, parkedMs, isBlocking: false };
+  change(record, timer, { parkedId: id });
+  park(record, parked);
+  return parked;
 }
 
 function change(record: ActorRecord, timer: ActorTimer, fields: Partial<ActorTimer>): ActorTimer {

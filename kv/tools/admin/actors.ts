@@ -1,9 +1,9 @@
 /** What an operator can read of durable actors. It needs only the store. The functions reject with a `StoreError`. */
-import type { Atom } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/address.ts';
 import { channelAt } from '../../actors/client/channel.ts';
 import { readEvents } from '../../actors/client/events.ts';
+import { storedTypes } from '../../actors/client/logs.ts';
 import { readHead } from '../../actors/client/stored-actors.ts';
 import { contentsEtagOf, etagOf } from '../../actors/hosting/repair.ts';
 import { messageIn, parcelsIn, type Message } from '../../actors/message.ts';
@@ -12,18 +12,17 @@ import { whenMigrated } from '../../actors/migration/gate.ts';
 import { rowsBelow } from '../../actors/rows/storage.ts';
 import { exists, stateVersionOf, type ActorTimer, type Head } from '../../actors/storage/head.ts';
 import { PARKED, QUEUES, storagePrefix, tagOf } from '../../actors/storage/row-keys.ts';
-import { listGroups, rangeOf, selectorOf } from '../../backends/registers.ts';
 import { liveEntries } from '../../coordination/lock-server/client.ts';
 import type { LiveEntry } from '../../coordination/lock-server/messages.ts';
 import { lockKey } from '../../coordination/lock-server/queue.ts';
 import { listLocks } from '../../coordination/locks/query.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { registersAt } from '../../coordination/registers.ts';
-import { decodeKey, decodeValue } from '../../key.ts';
+import { decodeValue } from '../../key.ts';
 import { ALL_KEYS, firstStringOf, rangeAfter, rangeOfPrefix, type SortKey } from '../../order.ts';
-import { MAILBOXES, Mailboxes } from '../../shards/mailboxes.ts';
+import { Mailboxes } from '../../shards/mailboxes.ts';
 import { listRows as listFirstRows, scanRows, type RowSource } from '../../shards/pages.ts';
-import { MAPS, ownerOf } from '../../shards/shard-map.ts';
+import { ownerOf } from '../../shards/shard-map.ts';
 
 export interface ActorType {
   readonly type: string;
@@ -75,13 +74,9 @@ export function hostsOf(at: Scheduler, type: string): Promise<readonly LiveEntry
 /** The types that have a host, or have been used. */
 export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
   await whenMigrated(at);
-  const typeOf = (register: string): string => (decodeKey(register) as [Atom, Atom])[1].name;
-  const stored = [MAPS, MAILBOXES].map((space) =>
-    listGroups(registersAt(at), rangeOf(selectorOf(space)), typeOf, (type) => rangeOf(selectorOf(space, type))),
-  );
-  const [locks, ...groups] = await Promise.all([listLocks('actors'), ...stored]);
+  const [locks, stored] = await Promise.all([listLocks('actors'), storedTypes(at)]);
   const hosts = new Map(locks.map(({ key, holders }) => [key as string, holders]));
-  const types = new Set([...groups.flat(), ...hosts.keys()]);
+  const types = new Set([...stored, ...hosts.keys()]);
   return [...types].sort().map((type) => ({ type, hosts: hosts.get(type)?.map(({ node }) => node) ?? [] }));
 }
 

@@ -6,8 +6,10 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import { labelOf, type Address } from '../../actors/address.ts';
 import { REPAIR } from '../../actors/call.ts';
 import { channelAt } from '../../actors/client/channel.ts';
+import { eraseActor } from '../../actors/client/logs.ts';
 import { readHead } from '../../actors/client/stored-actors.ts';
 import { planRepair, type Repair } from '../../actors/hosting/repair.ts';
+import { beginErasure, finishErasure } from '../../actors/messages/erasure.ts';
 import { Intake } from '../../actors/messages/intake.ts';
 import { whenMigrated } from '../../actors/migration/gate.ts';
 import { withShards } from '../../actors/recovery/offline.ts';
@@ -57,6 +59,12 @@ export async function repairActor(at: Scheduler, address: Address, repair: Opera
   )
     throw adminError('state_not_object', {});
   await whenMigrated(at);
+  if (repair.kind !== 'erase') return repairAnywhere(at, address, repair);
+  await eraseActor(at, address, () => repairAnywhere(at, address, repair));
+  return true;
+}
+
+async function repairAnywhere(at: Scheduler, address: Address, repair: OperatorRepair): Promise<boolean> {
   for (; ; await pause(at.env, HOSTS_POLL_MS)) {
     const result = await ((await isHosted(at, address)) ? repairOnHost : repairOffline)(at, address, repair);
     if (result !== null) return result;
@@ -90,8 +98,11 @@ function repairOffline(at: Scheduler, { type, key }: Address, repair: OperatorRe
       if (!records.has(one)) records.set(one, await store.load(shard, one));
       return true;
     };
-    // The message may still be in the mailbox.
-    if (repair.kind === 'discard') {
+    await load(key);
+    const record = records.get(key) as ActorRecord;
+    if (repair.kind === 'erase') beginErasure(record, at.env.systemTime());
+    // Messages may still be in the mailbox.
+    if (repair.kind === 'discard' || record.isErasing) {
       const mailboxes = new Mailboxes(registersAt(at), type);
       await new Intake(
         { store, mailboxes, find: (one) => records.get(one), load, persist: (run) => run() },
@@ -99,9 +110,8 @@ function repairOffline(at: Scheduler, { type, key }: Address, repair: OperatorRe
         () => true,
       ).drain();
     }
-    await load(key);
-    const record = records.get(key) as ActorRecord;
-    const apply = await planRepair(record, repair);
+    if (record.isErasing) await finishErasure(record, type);
+    const apply = repair.kind === 'erase' ? (): void => undefined : await planRepair(record, repair);
     if (apply === null) return false;
     apply();
     record.notes.repairs = [...(record.notes.repairs ?? []), [repair.kind, repair.by] as const].slice(-LOGGED_MAX);

@@ -5,6 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
 import { labelOf, assertActorKey, type Address } from '../../actors/address.ts';
 import { channelAt } from '../../actors/client/channel.ts';
+import { setPaused } from '../../actors/client/logs.ts';
 import { headsOf } from '../../actors/client/stored-actors.ts';
 import type { Repair } from '../../actors/hosting/repair.ts';
 import { listParked, type ParkedMessage } from '../../actors/messages/parked.ts';
@@ -80,6 +81,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     );
   },
   'actors destroy': (at, command, address) => repair(at, command, address, { kind: 'destroy' }, 'does not exist'),
+  'actors erase': (at, command, address) => repair(at, command, address, { kind: 'erase' }, ''),
+  'actors pause': (at, command, { type }) => pause(at, command, type, true),
+  'actors resume': (at, command, { type }) => pause(at, command, type, false),
   async 'parked list'(at, command) {
     const [type, key] = command.args;
     async function* all(): AsyncGenerator<ParkedMessage & { readonly type: string }> {
@@ -124,6 +128,12 @@ function checkedArgument(text: string): string {
   throw new CommandError('usage', `An argument is not UTF-8 text. ${remedy}`);
 }
 
+async function pause(at: Scheduler, command: DataCommand, type: string, isPaused: boolean): Promise<void> {
+  await setPaused(at, type, isPaused);
+  if (command.json) printJson({ type, isPaused });
+  else printLines([`${isPaused ? 'Paused' : 'Resumed'} the messages, tasks and timers of ${type}.`]);
+}
+
 function unpark(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {
   const id = (command.args[2] ?? '').trim().toLowerCase();
   return repair(at, command, address, { kind, id }, `has no ${kind === 'retry' ? 'parked ' : ''}message ${id}`);
@@ -142,6 +152,8 @@ async function repair(
   const done = {
     replace: 'Replaced the state of',
     destroy: 'Destroyed',
+    erase: 'Erased',
+    cancel: 'Canceled the message of',
     retry: 'Retrying the message of',
     discard: 'Discarded the message of',
   };

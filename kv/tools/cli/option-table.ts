@@ -212,7 +212,7 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'force',
-    help: 'confirm destroy, or --release, which takes one lease of the holder',
+    help: 'confirm destroy, erase, or --release, which takes one lease of the holder',
     commands: [...LIST, 'actors'],
   },
   { name: 'bucket', value: 'NAME', help: 'bucket of the keys (default: PaxosKV)', commands: ['keys'] },
@@ -294,6 +294,9 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
     call: { form: 'TYPE KEY METHOD [ARGUMENT...]', help: 'calls a method' },
     replace: { form: 'TYPE KEY JSON', help: 'replaces the state; - reads it from stdin', options: ['etag'] },
     destroy: { form: 'TYPE KEY', help: 'deletes the state, rows and timers', options: ['force'] },
+    erase: { form: 'TYPE KEY', help: 'also deletes its messages, events and results', options: ['force'] },
+    pause: { form: 'TYPE', help: 'starts no further messages, tasks and timers' },
+    resume: { form: 'TYPE', help: 'ends a pause' },
   },
   parked: {
     list: { form: '[TYPE] [KEY]', help: 'lists the parked messages with their errors', options: ['limit'] },

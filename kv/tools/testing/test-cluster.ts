@@ -9,6 +9,7 @@
  */
 import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
+import { actorDueTimesAt } from '../../actors/hosting/host.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate } from '../start.ts';
 import { VirtualClock, nextTurn } from './virtual-clock.ts';
@@ -25,6 +26,8 @@ const WITHIN_MS = 600_000;
  * The part of a skipped duration that is simulated. It lets the nodes reconnect, get new leases and run overdue work.
  */
 const RESUMED_MS = 60_000;
+/** The time in which a message of one actor reaches the next. */
+const SETTLE_MS = 1000;
 const SAVE_MS = [0.1, 5] as const;
 
 /** A node, or its short name such as `'n1'`. */
@@ -151,17 +154,25 @@ export class TestCluster {
   /**
    * Advances the simulated time by `ms` milliseconds. Every heartbeat is simulated, so an hour takes several seconds.
    *
-   * With `skip`, all nodes are paused until the last minute, and any duration takes a fraction of a second. The timers
-   * that have become due then run late and once. As after a real pause, the nodes have lost their locks.
+   * With `skip`, all nodes are paused while no actor has work. Timers, delayed messages and retries of durable actors
+   * run at their own times, and each such time takes a fraction of a second. With `skip: 'all'`, there is one pause
+   * until the last minute. As after a real pause, the nodes lose their locks, and what has become due runs late and
+   * once.
    */
-  async advance(ms: number, options: { readonly skip?: boolean } = {}): Promise<void> {
+  async advance(ms: number, options: { readonly skip?: boolean | 'all' } = {}): Promise<void> {
     assertMs(ms, 'advance');
     assertKnown(options, { skip: true }, 'advance');
-    assertFlags(options, ['skip'], 'advance');
+    const { skip = false } = options;
+    if (skip !== 'all') assertFlags(options, ['skip'], 'advance');
     this.#assertOpen();
-    const pausedMs = options.skip === true ? Math.max(0, ms - RESUMED_MS) : 0;
-    if (pausedMs > 0) await this.#pauseNodes(pausedMs);
-    await this.#waits.until(() => false, ms - pausedMs);
+    const world = this.#world;
+    const endMs = world.nowMs + ms;
+    if (skip === false) return void (await this.#waits.until(() => false, ms));
+    do {
+      const untilMs = Math.min(endMs, skip === 'all' ? endMs : await this.#finishActorWork(endMs));
+      if (untilMs - world.nowMs > RESUMED_MS) await this.#pauseNodes(untilMs - world.nowMs - RESUMED_MS);
+      await this.#waits.until(() => false, Math.max(0, untilMs - world.nowMs));
+    } while (endMs - world.nowMs > 0.001);
   }
 
   /**
@@ -271,6 +282,20 @@ export class TestCluster {
     const what = 'Another simulated cluster was started in this process';
     this.#waits.reject(new QuorateError('closed', `${what}. Run these tests one at a time.`));
     return this.close().catch(() => undefined);
+  }
+
+  /** Lets the work of actors run that is due, for a minute at most. Resolves to the time of their next work. */
+  async #finishActorWork(endMs: number): Promise<number> {
+    const world = this.#world;
+    for (const lastMs = Math.min(endMs, world.nowMs + RESUMED_MS); ;) {
+      await this.#waits.until(() => false, Math.max(0, Math.min(SETTLE_MS, lastMs - world.nowMs)));
+      const times = world.sites
+        .flatMap(({ quorate }) => (quorate === null ? [] : actorDueTimesAt(quorate.node.scheduler)))
+        .map((ms) => ms - world.clockwork.epochMs);
+      const later = times.filter((ms) => ms > world.nowMs);
+      if (later.length === times.length || lastMs - world.nowMs < 0.001)
+        return later.reduce((a, b) => Math.min(a, b), Infinity);
+    }
   }
 
   async #pauseNodes(ms: number): Promise<void> {

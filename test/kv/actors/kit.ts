@@ -1,4 +1,5 @@
 /** Fixtures and helpers for the tests of durable actors. */
+import assert from 'node:assert/strict';
 import type { Registers } from '../../../kv/backends/registers.ts';
 import { channelAt } from '../../../kv/actors/client/channel.ts';
 import { SHARDS } from '../../../kv/actors/storage/row-keys.ts';
@@ -8,7 +9,7 @@ import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import type { ActorCallOptions, ActorClass, Actors, ActorsOptions, ActorStub } from '../../../kv/index.ts';
-import { simulate, type TestCluster, type TestClusterOptions, type TestNode } from '../../../kv/tools/testing/index.ts';
+import { simulate, type TestCluster, type SimulateOptions, type TestNode } from '../../../kv/tools/testing/index.ts';
 import type { LogRecorder } from '../../kit/log.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
 
@@ -23,6 +24,17 @@ export function recordRun(label: string, callId: string): void {
 
 export function labels(): string[] {
   return runs.map(({ label }) => label);
+}
+
+/** Each pause between two runs must be the given one, less up to a quarter. */
+export function assertBackoff(attempts: readonly { readonly atMs: number }[], pausesMs: readonly number[]): void {
+  const gaps = attempts.slice(1).map(({ atMs }, i) => atMs - (attempts[i]?.atMs ?? 0));
+  const isRight = gaps.map((gap, i) => gap >= 0.75 * (pausesMs[i] ?? 0) && gap <= (pausesMs[i] ?? 0) + 50);
+  assert.deepEqual(
+    isRight,
+    pausesMs.map(() => true),
+    `The pauses were ${gaps.join(', ')} ms.`,
+  );
 }
 
 export class Counter extends Actor {
@@ -101,12 +113,12 @@ export interface ActorFixture<A extends Actor> {
   readonly byRole: (key?: string) => Promise<[owner: TestNode, other: TestNode, third: TestNode]>;
 }
 
-type OptionsFor<A> = ActorsOptions<keyof ActorStub<NoInfer<A>> & string>;
+type OptionsFor<A extends Actor> = ActorsOptions<keyof ActorStub<NoInfer<A>> & string, NoInfer<A>>;
 
 /** Runs the test on a simulated cluster whose nodes all host the class. The default key is `a`. */
 export function simulateActors<A extends Actor>(
   Class: ActorClass<A>,
-  options: Omit<TestClusterOptions, 'program'> & { readonly actors?: OptionsFor<A> },
+  options: Omit<SimulateOptions, 'program'> & { readonly actors?: OptionsFor<A> },
   body: (scene: ActorFixture<A>) => Promise<void>,
 ): Promise<void> {
   const { actors: actorsOptions, ...clusterOptions } = options;

@@ -99,14 +99,14 @@ test('a method that is written as a field is refused with what to write, and oth
   });
 });
 
-test('a timestamp or a date as the delay of a timer is refused', () => {
+test('a timestamp or an invalid date as the delay of a timer is refused', () => {
   class Reminder extends Counter {
     remind(delayMs: number): void {
       this.after('reminder', delayMs, 'add');
     }
   }
   return onOneNode(Reminder, {}, async (reminders) => {
-    for (const delayMs of [Date.now() + 1000, new Date() as never, Number.NaN])
+    for (const delayMs of [Date.now() + 1000, new Date('soon') as never, Number.NaN])
       await assert.rejects(reminders.get('a').remind(delayMs), errorWith('invalid_value', { path: 'delayMs' }));
     await reminders.get('a').remind(10 * 365 * 86_400_000);
   });

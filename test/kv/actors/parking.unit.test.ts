@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { actors, type ParkedMessage } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { itemsOf, Journal, keysUpTo, labels, onOneNode, runs, simulateActors, TYPE } from './kit.ts';
+import { assertBackoff, itemsOf, Journal, keysUpTo, labels, onOneNode, runs, simulateActors, TYPE } from './kit.ts';
 
 test('a message that throws is rolled back, and retried with backoff before the later ones', () =>
   onOneNode(Journal, { idleMs: 500 }, async (subjects, { log }) => {
@@ -12,16 +12,10 @@ test('a message that throws is rolled back, and retried with backoff before the 
     await subjects.send('a').note('later');
     await sleep(7500);
     const attempts = runs.slice(0, 4);
-    const gaps = attempts.slice(1).map(({ atMs }, i) => Math.round((atMs - (runs[i]?.atMs ?? 0)) / 1000));
-    assert.deepEqual(
-      [gaps, await itemsOf()],
-      [
-        [1, 2, 4],
-        ['flaky', 'later'],
-      ],
-    );
+    assertBackoff(attempts, [1000, 2000, 4000]);
+    assert.deepEqual(await itemsOf(), ['flaky', 'later']);
     assert.equal(new Set(attempts.map(({ callId }) => callId)).size, 1);
-    assert.ok(log.has('actor_message_failed', { retryMs: 4000, detail: /flaky failed/ }));
+    assert.ok(log.has('actor_message_failed', { detail: /flaky failed/ }));
   }));
 
 test('a parked message blocks the later messages of its actor, but no call and no other key', () =>

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TestCluster } from '../../../kv/tools/testing/index.ts';
 import { recordLog, sleep } from '../coordination/singletons/kit.ts';
-import { Counter, countRows, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
+import { assertBackoff, Counter, countRows, keysUpTo, labels, recordRun, runs, simulateActors } from './kit.ts';
 
 class Alarm extends Counter {
   set(name: string, delayMs: number, label = name): void {
@@ -116,10 +116,9 @@ test('a timer that throws is rolled back, and retried with backoff and the same 
     const [log, stub] = [recordLog(cluster), on(cluster.nodes[0])];
     await stub.set('retry', 100);
     await cluster.advance(30_000);
-    const gaps = runs.slice(1).map(({ atMs }, i) => Math.round((atMs - (runs[i]?.atMs ?? 0)) / 1000));
-    assert.deepEqual(gaps, [1, 2, 4]);
+    assertBackoff(runs, [1000, 2000, 4000]);
     assert.equal(new Set(runs.map(({ callId }) => callId)).size, 1);
-    assert.ok(log.has('actor_timer_failed', { timer: 'retry', retryMs: 1000 }));
+    assert.ok(log.has('actor_timer_failed', { timer: 'retry' }));
     assert.equal(await stub.read(), 1);
   });
 });

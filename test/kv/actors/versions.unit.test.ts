@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { OpenedState } from '../../../kv/actors/state/opened-state.ts';
-import { define } from '../../../kv/actors/options.ts';
+import { define } from '../../../kv/actors/definition.ts';
 import { ClassProfile } from '../../../kv/actors/state/profile.ts';
 import { Actor, actors } from '../../../kv/index.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';

@@ -261,6 +261,8 @@ const COORDINATION: Samples<CoordinationLogFields> = {
   actors_migration_progress: [{ actors: 1200, rows: 90_000, messages: 0, deleted: 0 }],
   actors_migrated: [{ actors: 5000, rows: 120_000, messages: 30, deleted: 7400 }],
   actors_migration_failed: [{ detail: 'boom' }],
+  actor_option_failed: [{ option: 'retry', actor: 'webhook("acme")', detail: 'headers is undefined' }],
+  actors_unhosted: [{ type: 'postcard' }],
   actor_repaired: [{ actor: 'cart("anna")', action: 'destroy', by: 'admin@ops' }],
   actor_timer_failed: [
     {
@@ -301,6 +303,8 @@ const HEALTH: Samples<HealthReasonFields> = {
   store_thread_down: [detail],
   store_thread_blocked: [{ thread: 1, blockedBy: null }],
   bucket_restarting: [{ bucket: 'jobs' }],
+  actors_unhosted: [{ type: 'postcard' }],
+  actors_paused: [{ type: 'webhook' }],
   actors_blocked: [{ type: 'account', count: 2 }],
 };
 

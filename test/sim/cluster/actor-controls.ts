@@ -38,8 +38,8 @@ export const ACTOR_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('sends-survive-throw', 'a throw rolls back the sends of a call', MAIL, [
     'state/instance',
-    'end(threw(error))',
-    '(transaction.writes?.sends.forEach((send) => this.#effects.send(send)), end(threw(error)))',
+    'end(thrownIn(invocation, error))',
+    '(transaction.writes?.sends.forEach((send) => this.#effects.send(send)), end(thrownIn(invocation, error)))',
   ]),
   control('sends-before-commit', 'a message leaves the outbox only after the commit of its call', MAIL, [
     'messages/outbox',

@@ -1,0 +1,54 @@
+/**
+ * The starts that count against a rate. A start counts for `perMs` from the moment at which the limiter hears of it, so
+ * no delay and no clock of another instance can put too many into one window (PROTOCOL.md, 11.24).
+ */
+import type { ActorRate } from '../options.ts';
+
+export type StoredWindow = [untilMs: number, count: number][];
+
+/** Starts that are close in time share an entry, so a window has about this many. */
+const ENTRIES = 64;
+/** Clocks may differ in their speed by this factor. */
+const DRIFT = 1.01;
+
+export class RateWindow {
+  count = 0;
+  /** In the order of their times. */
+  readonly entries: StoredWindow;
+  /** When the latest start has left the window. */
+  #leftMs = -Infinity;
+
+  constructor(entries: StoredWindow = []) {
+    this.entries = entries;
+    for (const [, count] of entries) this.count += count;
+  }
+
+  add(count: number, nowMs: number, rate: ActorRate | undefined): void {
+    if (rate === undefined || count === 0) return;
+    const [last, untilMs] = [this.entries.at(-1), nowMs + DRIFT * rate.perMs];
+    if (last !== undefined && last[0] >= untilMs) last[1] += count;
+    else this.entries.push([untilMs + rate.perMs / ENTRIES, count]);
+    this.count += count;
+  }
+
+  /**
+   * Removes the starts that no longer count, and returns when it should be called next. They leave at an even pace.
+   * Otherwise a backlog would start in bursts, and a message of another group could wait behind a whole burst.
+   */
+  expire(nowMs: number, rate: ActorRate | undefined): number {
+    const { entries } = this;
+    const gapMs = rate === undefined ? 0 : rate.perMs / rate.limit;
+    // An entry may stem from a longer window.
+    const latestMs = rate === undefined ? nowMs : nowMs + (DRIFT + 1 / ENTRIES) * rate.perMs;
+    for (const entry of entries) entry[0] = Math.min(entry[0], latestMs);
+    for (let first; (first = entries[0]) !== undefined; entries.shift()) {
+      const dueMs = Math.max(first[0], this.#leftMs + gapMs);
+      if (dueMs > nowMs) return dueMs;
+      const count = gapMs === 0 ? first[1] : Math.min(first[1], 1 + Math.floor((nowMs - dueMs) / gapMs));
+      this.#leftMs = dueMs + (count - 1) * gapMs;
+      this.count -= count;
+      if ((first[1] -= count) > 0) return this.#leftMs + gapMs;
+    }
+    return Infinity;
+  }
+}

@@ -1,0 +1,175 @@
+/** `erase` leaves nothing of an actor in any register, and no earlier message brings it back. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { listRegisters } from '../../../kv/backends/registers.ts';
+import { currentScheduler } from '../../../kv/calls/scheduler.ts';
+import { registersAt } from '../../../kv/coordination/registers.ts';
+import { Actor, actors, type Actors } from '../../../kv/index.ts';
+import { ALL_KEYS } from '../../../kv/order.ts';
+import { repairActor } from '../../../kv/tools/admin/repairs.ts';
+import { sleep } from '../coordination/singletons/kit.ts';
+import { countByLetter, labels, onOneNode, recordRun, simulateActors, simulated } from './kit.ts';
+
+const SECRET = 'anna@example.test';
+
+class Customer extends Actor {
+  state = { email: '' };
+  rows = this.storage<number, string>('rows');
+
+  register(email: string, rows = 3): string {
+    this.state.email = email;
+    for (let i = 0; i < rows; i++) this.rows.set(i, email);
+    this.emit(email);
+    this.after('remind', 60_000, 'register', email);
+    return email;
+  }
+
+  async registerSlowly(email: string, ms: number): Promise<void> {
+    await sleep(ms);
+    this.register(email);
+  }
+
+  fail(email: string): void {
+    throw new Error(email);
+  }
+
+  /** It ignores its signal. */
+  async export(email: string): Promise<void> {
+    this.signal.addEventListener('abort', () => recordRun('aborted', ''));
+    await sleep(20_000);
+    await simulated<Customer>().send(this.key, { detached: true }).register(email);
+  }
+
+  loop(email: string): void {
+    this.state.email = email;
+    this.send(simulated<Customer>(), this.key).loop(email);
+  }
+
+  tell(type: string, key: string, email: string): void {
+    this.send(actors(type, Customer, { host: false }), key, { delayMs: 5000 }).register(email);
+  }
+
+  touch(): void {
+    this.state.email += '.';
+  }
+}
+
+const OPTIONS = { readOnly: ['export'], attemptsMax: 1 } as const;
+
+async function countRegistersWithSecret(): Promise<number> {
+  let count = 0;
+  for await (const { bytes } of listRegisters(registersAt(currentScheduler()), ALL_KEYS))
+    count += Number(bytes.includes(SECRET));
+  return count;
+}
+
+async function fill(customers: Actors<Customer>, rows?: number): Promise<void> {
+  await customers.get('a', { idempotencyKey: 'k' }).register(SECRET, rows);
+  await customers.send('a', { delayMs: 5000, follow: true }).register(SECRET);
+  await customers.send('a').export(SECRET);
+  await customers.send('a').fail(SECRET);
+  await customers.send('a').register(SECRET);
+  await sleep(100);
+}
+
+async function assertErased(customers: Actors<Customer>): Promise<void> {
+  assert.equal(await countRegistersWithSecret(), 0);
+  await sleep(70_000);
+  assert.deepEqual(
+    [await customers.peek('a'), await customers.parked(), await countRegistersWithSecret()],
+    [undefined, [], 0],
+  );
+}
+
+test('an erasure removes every value from the rows and from the logs of busy hosts, and aborts tasks', () =>
+  simulateActors(Customer, { actors: OPTIONS }, async ({ subjects, byRole }) => {
+    const [, other] = await byRole();
+    await other.run(async () => {
+      let isBusy = true;
+      const busy = (async () => {
+        for (let i = 0; isBusy as boolean; i++) await sleep(200).then(() => subjects.get(`other ${i % 9}`).touch());
+      })();
+      await fill(subjects, 1200);
+      const { cursor } = await subjects.snapshot('a');
+      assert.ok((await countRegistersWithSecret()) > 0);
+      await subjects.erase('a');
+      assert.deepEqual(labels(), ['aborted']);
+      await assertErased(subjects);
+      isBusy = false;
+      await busy;
+      await assert.rejects(subjects.events('a', { after: cursor }).next(), { code: 'cursor_too_old' });
+      assert.equal(await subjects.get('a', { idempotencyKey: 'k' }).register('new'), 'new');
+    });
+  }));
+
+test('nothing of an erased actor is left after ten minutes', () =>
+  onOneNode(Customer, OPTIONS, async (customers) => {
+    await fill(customers);
+    await customers.erase('a');
+    await customers.erase('never used');
+    await sleep(620_000);
+    assert.deepEqual(await countByLetter(), {});
+  }));
+
+test('an erasure ends a running message and a chain of messages, and follows the calls and sends before it', () =>
+  simulateActors(Customer, { seeds: 3 }, async ({ subjects, byRole }) => {
+    await (
+      await byRole()
+    )[1].run(async () => {
+      await subjects.send('a').registerSlowly(SECRET, 30_000);
+      await sleep(100);
+      const startedMs = Date.now();
+      const earlier = [
+        subjects.get('a').register(SECRET),
+        subjects.get('a').registerSlowly(SECRET, 50),
+        subjects.send('a').register(SECRET),
+      ];
+      await Promise.all([...earlier, subjects.erase('a')]);
+      assert.ok(Date.now() - startedMs < 5000);
+      await assertErased(subjects);
+      await subjects.send('a').loop(SECRET);
+      await sleep(100);
+      await subjects.erase('a');
+      await assertErased(subjects);
+    });
+  }));
+
+test('a message in the outbox of a crashed host of another type does not outlive an erasure', () =>
+  simulateActors(Customer, { seeds: 3 }, async ({ cluster, subjects, byRole }) => {
+    const [, other, third] = await byRole();
+    await other.run(async () => {
+      const senders = actors('sender', Customer);
+      await senders.pid('s');
+      void senders
+        .get('s')
+        .tell(subjects.type, 'a', SECRET)
+        .then(() => recordRun('told', ''));
+    });
+    await cluster.until(() => labels().includes('told'));
+    cluster.crash(other);
+    await third.run(() => subjects.erase('a').then(() => assertErased(subjects)));
+  }));
+
+test('the next host finishes an erasure that a crash has interrupted, also if its caller is gone', () =>
+  simulateActors(Customer, { actors: OPTIONS }, async ({ cluster, subjects, byRole }) => {
+    const [owner, other] = await byRole();
+    await other.run(() => fill(subjects, 5000));
+    await owner.run(() => void subjects.erase('a').catch(() => undefined));
+    await cluster.until(() => labels().includes('aborted'));
+    await cluster.advance(60);
+    cluster.crash(owner);
+    assert.ok((await other.run(countRegistersWithSecret)) > 0);
+    await cluster.advance(40_000);
+    await other.run(() => assertErased(subjects));
+  }));
+
+test('an operator erases an actor whose type no instance hosts', () =>
+  onOneNode(Customer, {}, async () => {
+    const customers = actors('retired', Customer, { host: false });
+    await customers.send('a').register(SECRET);
+    assert.equal(
+      await repairActor(currentScheduler(), { type: 'retired', key: 'a' }, { kind: 'erase', by: 'test' }),
+      true,
+    );
+    await assertErased(actors('retired', Customer));
+  }));
