@@ -1,5 +1,6 @@
 /** Lists all benchmark cases in the order in which they run. */
 import type { BenchCase } from '../case.ts';
+import { actorJobCases } from './actor-jobs.bench.ts';
 import { actorMessageCases } from './actor-messages.bench.ts';
 import { actorRestartCase } from './actor-restart.bench.ts';
 import { actorSpeedCases } from './actor-speed.bench.ts';
@@ -48,6 +49,7 @@ export const benchCases: readonly BenchCase[] = [
   ...lockCases,
   ...actorSpeedCases,
   ...actorMessageCases,
+  ...actorJobCases,
   ...actorCases,
   actorRowsCase,
   actorRestartCase,
