@@ -3,6 +3,7 @@
  */
 import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
+import { ALL_SHARDS, ownerOf } from '../../shards/shard-map.ts';
 import type { Exchanges } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
 import type { Engine } from './engine.ts';
@@ -72,8 +73,14 @@ export class HostMetrics {
     };
   }
 
-  /** The system times at which its shards next have stored work. A shard that has some now yields 0. */
+  /** The system times at which its shards next have stored work. A shard that has some now, or no owner, yields 0. */
   *dueTimes(): Generator<number, void> {
+    const { map, members } = this.#router;
+    const isOrphaned = (shard: number): boolean => {
+      const owner = ownerOf(map.current, shard);
+      return owner === null || !members.isConnected(owner);
+    };
+    yield map.current.epoch > 0 && ALL_SHARDS.some(isOrphaned) ? 0 : Infinity;
     for (const { record, running, isReady } of this.#engine()?.shards.values() ?? []) {
       if (running.size > 0 || !isReady || record.inAllLanes('inbox').some(({ count }) => count > 0)) yield 0;
       for (const { dueMs } of [record.schedule('timers'), ...record.inAllLanes('tasks')]) yield dueMs;

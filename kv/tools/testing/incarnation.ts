@@ -125,10 +125,12 @@ export class Incarnation {
   #createEnv(): Env {
     const { clockwork, machine } = this.#options;
     const random = this.#random;
+    const machineTime = (): number => clockwork.epochMs + Math.floor(clockwork.nowMs * machine.rate + machine.skewMs);
     const nonces = new Random(~this.#options.seed);
     return {
       now: () => this.#now(),
-      systemTime: () => clockwork.epochMs + Math.floor(clockwork.nowMs * machine.rate + machine.skewMs),
+      systemTime: () => machineTime() + clockwork.aheadMs,
+      machineTime,
       random: () => random.precise(),
       randomBytes: (size) => Uint8Array.from({ length: size }, () => (size < NONCE_BYTES ? random : nonces).below(256)),
       setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref || delayMs === 0 ? 0 : 1),

@@ -9,9 +9,9 @@
  */
 import { Exit, isPid, QuorateError, type Env, type Pid } from '../../../runtime/index.ts';
 import { assertFlags, assertKnown, BadArgumentError, isThenable } from '../../../runtime/internal.ts';
-import { actorDueTimesAt } from '../../actors/hosting/host.ts';
 import type { QuorateOptions } from '../../node/quorate-options.ts';
 import { startQuorate } from '../start.ts';
+import { skipTime } from './skip.ts';
 import { VirtualClock, nextTurn } from './virtual-clock.ts';
 import { assertMs, checkOptions, type CheckedOptions, type TestClusterOptions } from './options.ts';
 import { replaceGlobals } from './node-globals.ts';
@@ -26,8 +26,6 @@ const WITHIN_MS = 600_000;
  * The part of a skipped duration that is simulated. It lets the nodes reconnect, get new leases and run overdue work.
  */
 const RESUMED_MS = 60_000;
-/** The time in which a message of one actor reaches the next. */
-const SETTLE_MS = 1000;
 const SAVE_MS = [0.1, 5] as const;
 
 /** A node, or its short name such as `'n1'`. */
@@ -137,7 +135,8 @@ export class TestCluster {
 
   /** The current simulated system time. */
   get now(): Date {
-    return new Date(this.#world.clockwork.epochMs + this.#world.nowMs);
+    const { epochMs, aheadMs, nowMs } = this.#world.clockwork;
+    return new Date(epochMs + aheadMs + nowMs);
   }
 
   /** The events since the cluster became ready, one line each. */
@@ -154,10 +153,9 @@ export class TestCluster {
   /**
    * Advances the simulated time by `ms` milliseconds. Every heartbeat is simulated, so an hour takes several seconds.
    *
-   * With `skip`, all nodes are paused while no actor has work. Timers, delayed messages and retries of durable actors
-   * run at their own times, and each such time takes a fraction of a second. With `skip: 'all'`, there is one pause
-   * until the last minute. As after a real pause, the nodes lose their locks, and what has become due runs late and
-   * once.
+   * With `skip`, the system time jumps from one timer, delayed message or retry of a durable actor to the next, so each
+   * runs at its own time. Before the last minute, all nodes are paused for the time that was left out. They lose their
+   * locks, and their other timers run late and once. With `skip: 'all'`, that also applies to the timers of actors.
    */
   async advance(ms: number, options: { readonly skip?: boolean | 'all' } = {}): Promise<void> {
     assertMs(ms, 'advance');
@@ -165,14 +163,9 @@ export class TestCluster {
     const { skip = false } = options;
     if (skip !== 'all') assertFlags(options, ['skip'], 'advance');
     this.#assertOpen();
-    const world = this.#world;
-    const endMs = world.nowMs + ms;
-    if (skip === false) return void (await this.#waits.until(() => false, ms));
-    do {
-      const untilMs = Math.min(endMs, skip === 'all' ? endMs : await this.#finishActorWork(endMs));
-      if (untilMs - world.nowMs > RESUMED_MS) await this.#pauseNodes(untilMs - world.nowMs - RESUMED_MS);
-      await this.#waits.until(() => false, Math.max(0, untilMs - world.nowMs));
-    } while (endMs - world.nowMs > 0.001);
+    const skippedMs = skip === false ? 0 : Math.max(0, ms - RESUMED_MS);
+    if (skippedMs > 0) await skipTime(this.#world, this.#waits, skippedMs, skip === true);
+    await this.#waits.until(() => false, ms - skippedMs);
   }
 
   /**
@@ -282,27 +275,6 @@ export class TestCluster {
     const what = 'Another simulated cluster was started in this process';
     this.#waits.reject(new QuorateError('closed', `${what}. Run these tests one at a time.`));
     return this.close().catch(() => undefined);
-  }
-
-  /** Lets the work of actors run that is due, for a minute at most. Resolves to the time of their next work. */
-  async #finishActorWork(endMs: number): Promise<number> {
-    const world = this.#world;
-    for (const lastMs = Math.min(endMs, world.nowMs + RESUMED_MS); ;) {
-      await this.#waits.until(() => false, Math.max(0, Math.min(SETTLE_MS, lastMs - world.nowMs)));
-      const times = world.sites
-        .flatMap(({ quorate }) => (quorate === null ? [] : actorDueTimesAt(quorate.node.scheduler)))
-        .map((ms) => ms - world.clockwork.epochMs);
-      const later = times.filter((ms) => ms > world.nowMs);
-      if (later.length === times.length || lastMs - world.nowMs < 0.001)
-        return later.reduce((a, b) => Math.min(a, b), Infinity);
-    }
-  }
-
-  async #pauseNodes(ms: number): Promise<void> {
-    const lives = this.#world.sites.flatMap(({ life }) => life ?? []);
-    this.#world.note(-1, 'all nodes are paused', `${ms} ms`);
-    for (const life of lives) life.freeze();
-    await this.#waits.until(() => false, ms).finally(() => lives.forEach((life) => life.thaw()));
   }
 
   #fail(reason: unknown): void {

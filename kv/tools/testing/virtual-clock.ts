@@ -21,6 +21,8 @@ const EPOCH_MS = 1_700_000_000_000;
 export class VirtualClock {
   /** The true system time at the start of the simulation, in milliseconds since 1970. */
   readonly epochMs: number;
+  /** The system time is ahead by this much while a test skips time. The clock that guards the leases is not. */
+  aheadMs = 0;
   readonly #queue: EventQueue = new EventQueue();
   #endOfTurnCallbacks: (() => void)[] = [];
   #sinceTurn = 0;

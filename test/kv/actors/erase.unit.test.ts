@@ -103,12 +103,11 @@ test('an erasure removes every value from the rows and from the logs of busy hos
   }));
 
 test('nothing of an erased actor is left after ten minutes', () =>
-  onOneNode(Customer, OPTIONS, async (customers) => {
-    await fill(customers);
-    await customers.erase('a');
-    await customers.erase('never used');
-    await sleep(620_000);
-    assert.deepEqual(await countByLetter(), {});
+  simulateActors(Customer, { nodes: 1, actors: OPTIONS }, async ({ cluster, subjects }) => {
+    const [n1] = cluster.nodes;
+    await n1.run(() => fill(subjects).then(() => Promise.all([subjects.erase('a'), subjects.erase('never used')])));
+    await cluster.advance(720_000, { skip: true });
+    assert.deepEqual(await n1.run(countByLetter), {});
   }));
 
 test('an erasure ends a running message and a chain of messages, and follows the calls and sends before it', () =>
