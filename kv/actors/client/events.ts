@@ -11,8 +11,9 @@ import { assertActorKey, labelOf, type Address } from '../address.ts';
 import { actorError } from '../error-messages.ts';
 import { digestAfter, eventIn, type EventRow } from '../events/event-log.ts';
 import type { Head } from '../storage/head.ts';
-import { eventKey, tagOf } from '../storage/row-keys.ts';
+import { eventKey, EVENTS, tagOf } from '../storage/row-keys.ts';
 import { channelAt } from './channel.ts';
+import { readHead } from './stored-actors.ts';
 
 /** The options of `Actors.events`. */
 export interface ActorEventsOptions {
@@ -95,7 +96,25 @@ async function* stream(
   const [, givenDigest, givenNumber] = CURSOR.exec(after) ?? [];
   let cursor: Cursor | null = givenDigest === undefined ? null : [givenDigest, Number(givenNumber)];
   let hasWaited = false;
-  for await (const { head } of channelAt(at, address.type).feeds.watch(address.key, signal)) {
+  let isFirst = true;
+  const yielded = (row: EventRow): ActorEvent => {
+    cursor = [digestAfter(row), row.number];
+    return { cursor: cursor.join('-'), event: decodeValue(row.event) };
+  };
+  const { feeds } = channelAt(at, address.type);
+  for await (const { head: polled, recent } of feeds.watch(address.key, signal, EVENTS + tagOf(address.key))) {
+    const isFresh = isFirst && recent.length === 0;
+    isFirst = false;
+    for (const row of recent)
+      if (row.number - 1 === cursor?.[1] && row.before === cursor[0] && !signal.aborted) yield yielded(row);
+    const last = recent.at(-1);
+    if (
+      cursor !== null &&
+      (last === undefined ? latestCursorIn(polled) === cursor.join('-') : last.number === cursor[1])
+    )
+      continue;
+    // A head that the feed has read may be older than the events that were sent meanwhile.
+    const head = isFresh ? polled : await retryUntilAvailable(at, signal, () => readHead(at, address));
     const [digest, first = 1, next = 1] = head?.notes.events ?? [];
     // In a log that begins while the subscriber waits, every event is new to it.
     const isOldest = !hasWaited && after !== NOW;
@@ -117,8 +136,7 @@ async function* stream(
         throw actorError('actor_cursor_too_old', 'not-applied', { actor: labelOf(address.type, address.key) });
       for (const row of rows) {
         if (signal.aborted) return;
-        cursor = [digestAfter(row), row.number];
-        yield { cursor: cursor.join('-'), event: decodeValue(row.event) };
+        yield yielded(row);
       }
     } while (cursor[1] < next - 1);
   }

@@ -7,19 +7,34 @@ import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { ignoreStoreError } from '../../coordination/retry.ts';
 import type { CommittedRows } from '../../shards/committed-rows.ts';
 import { ownerOf } from '../../shards/shard-map.ts';
+import { eventIn, type EventRow } from '../events/event-log.ts';
 import type { Router } from '../routing/router.ts';
 import { headIn, type Head } from '../storage/head.ts';
-import { headKey, HEADS } from '../storage/row-keys.ts';
+import { EVENTS, headKey, HEADS } from '../storage/row-keys.ts';
 
 /** The owner reports the next change after each read. Polls make up for the reports that are lost. */
 export const POLL_MS = 2000;
 const RETRY_MS = 100;
 
+/** A watcher that falls further behind than this reads the events from their rows. */
+const RECENT_MAX = 64;
+const RECENT_BYTES = 64 * 1024;
+
+/** The watchers of a row share this object, so they must not change it. */
+export interface Watched {
+  readonly row: string | null;
+  /** Null unless the row is a head. */
+  readonly head: Head | null;
+  /** The latest events that the owner has sent since the row was read. There may be gaps. */
+  readonly recent: readonly EventRow[];
+}
+
 /** One loop of reads for all watchers of an actor on a thread. */
 interface Feed {
   readonly shard: number;
-  /** The watchers share the decoded head, so they must not change it. */
-  latest: { readonly row: string | null; readonly head: Head | null };
+  /** The key of the row that it reads. A feed of events reads the head, and is sent the events in between. */
+  readonly source: string;
+  latest: Watched;
   /** The reads that have begun, and the number of the last one that has succeeded. */
   reads: number;
   lastRead: number;
@@ -31,14 +46,11 @@ interface Feed {
   readonly listeners: Set<() => void>;
 }
 
-/** A row as a watcher gets it. `head` is null for other rows. */
-export type Watched = Feed['latest'];
-
 export class Feeds {
   readonly #at: Scheduler;
   readonly #router: Router;
   readonly #committed: CommittedRows;
-  /** By the key of the row. */
+  /** By the key of the row, or by the prefix of the events. */
   readonly #feeds = new Map<string, Feed>();
 
   constructor(at: Scheduler, router: Router, committed: CommittedRows) {
@@ -46,14 +58,15 @@ export class Feeds {
     this.#router = router;
     this.#committed = committed;
     router.link.onChanged = (key) => refresh(this.#feeds.get(key));
+    router.link.onEmitted = (prefix, row) => addEvent(this.#feeds.get(prefix), eventIn(row));
     router.listeners.add(() => {
       for (const feed of this.#feeds.values()) if (feed.owner !== this.#ownerOf(feed)) refresh(feed);
     });
   }
 
   /**
-   * Yields a row of an actor at once, and then whenever it has changed. A slow consumer skips to the latest one.
-   * Rejects with `overloaded` if the thread has too many watches.
+   * Yields a row of an actor at once, and then whenever it has changed. `row` may be the prefix of its events. A slow
+   * consumer skips to the latest one. Rejects with `overloaded` if the thread has too many watches.
    */
   async *watch(key: string, signal: AbortSignal, row: string = headKey(key)): AsyncGenerator<Watched, void> {
     const capacity = capacityOf(this.#at, 'watches');
@@ -82,9 +95,10 @@ export class Feeds {
   #join(key: string, row: string, listener: () => void): readonly [Feed, number] {
     const known = this.#feeds.get(row);
     if (known !== undefined) return (known.listeners.add(listener), refresh(known), [known, known.reads + 1]);
-    const [shard, latest, listeners] = [shardOfActor(key), { row: null, head: null }, new Set([listener])];
+    const [shard, latest, listeners] = [shardOfActor(key), { row: null, head: null, recent: [] }, new Set([listener])];
     const feed: Feed = {
       shard,
+      source: row.startsWith(EVENTS) ? headKey(key) : row,
       latest,
       reads: 0,
       lastRead: 0,
@@ -99,13 +113,15 @@ export class Feeds {
   }
 
   async #follow(key: string, feed: Feed): Promise<void> {
-    const { env } = this.#at;
+    const [{ env }, { source }] = [this.#at, feed];
     while (feed.listeners.size > 0 && !this.#router.signal.aborted) {
       const number = ++feed.reads;
       [feed.isDue, feed.owner] = [false, this.#ownerOf(feed)];
-      const row = await this.#committed.get(feed.shard, key, true).catch(ignoreStoreError);
+      if (source !== key) await this.#subscribe(key, feed);
+      const row = await this.#committed.get(feed.shard, source, source === key).catch(ignoreStoreError);
       if (row !== undefined) {
-        if (row !== feed.latest.row) feed.latest = { row, head: key.startsWith(HEADS) ? headIn(row) : null };
+        if (row !== feed.latest.row || feed.latest.recent.length > 0)
+          feed.latest = { row, head: source.startsWith(HEADS) ? headIn(row) : null, recent: [] };
         feed.lastRead = number;
         for (const listener of feed.listeners) listener();
       }
@@ -117,9 +133,27 @@ export class Feeds {
     }
   }
 
+  /** The read that follows goes to the same owner afterward, so no event falls between the two. */
+  async #subscribe(prefix: string, { shard }: Feed): Promise<void> {
+    const router = this.#router;
+    await router.whenKnown();
+    const owner = ownerOf(router.map.current, shard);
+    if (owner !== null && router.members.isConnected(owner))
+      router.link.cancel(router.link.request(owner, 'events', prefix, 0, () => undefined));
+  }
+
   #ownerOf({ shard }: Feed): string | undefined {
     return ownerOf(this.#router.map.current, shard)?.key;
   }
+}
+
+function addEvent(feed: Feed | undefined, event: EventRow): void {
+  if (feed === undefined) return;
+  const recent = [...feed.latest.recent.slice(1 - RECENT_MAX), event];
+  let bytes = 0;
+  const dropped = recent.findLastIndex((one) => (bytes += one.event.length) > RECENT_BYTES && one !== event);
+  feed.latest = { ...feed.latest, recent: recent.slice(dropped + 1) };
+  for (const listener of feed.listeners) listener();
 }
 
 function refresh(feed: Feed | undefined): void {

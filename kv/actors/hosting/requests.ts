@@ -4,6 +4,7 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import type { LockHold } from '../../coordination/locks/hold.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { ignoreStoreError } from '../../coordination/retry.ts';
+import { SORTABLE_BYTES } from '../../shards/bytes.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Row } from '../../shards/pages.ts';
 import { labelOf } from '../address.ts';
@@ -13,11 +14,12 @@ import { POLL_MS } from '../client/watch.ts';
 import { actorError } from '../error-messages.ts';
 import { LIMITER_SHARD, type PermitRequest } from '../limits/exchange.ts';
 import { returned } from '../outcome.ts';
-import { Batches, CHANGED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
+import { Batches, CHANGED, EMITTED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
 import { stateTooNew } from '../state/opened-state.ts';
 import type { ClassProfile } from '../state/profile.ts';
 import { stateVersionOf } from '../storage/head.ts';
+import { EVENTS } from '../storage/row-keys.ts';
 import type { Activation } from './activation.ts';
 import type { Engine } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
@@ -42,7 +44,7 @@ export class RequestServer {
   readonly #budget: CallBudget;
   /** The calls that have no answer yet. They give their bytes back to the budget when the host ends. */
   readonly #calls = new Set<ActorCall>();
-  /** By row, the threads that want to hear of its next change. A thread that still does has asked again recently. */
+  /** The threads that want to hear of the next change of a row, or of all events of an actor. They keep asking. */
   #followers: readonly [recent: Followers, older: Followers] = [new Map(), new Map()];
   #followersSinceMs = 0;
 
@@ -59,6 +61,7 @@ export class RequestServer {
       if (kind === 'call') this.#onCall(session, body, nowMs, answer);
       else if (kind === 'mail') this.#onMail(body, answer);
       else if (kind === 'changes') this.#onChanges(from, body, answer);
+      else if (kind === 'events') answer((this.#follow(body, from), true));
       else if (kind === 'permits') this.#onPermits(body, answer);
       else if (kind === 'offer') answer((this.#host.placement.engine?.onOffer(body), true));
       else if (kind === 'flush') this.#onFlush(body, answer);
@@ -72,9 +75,11 @@ export class RequestServer {
   }
 
   onCommit(changes: readonly Row<string | null>[]): void {
+    this.#forgetSilentFollowers();
     for (const followers of this.#followers) {
       if (followers.size === 0) continue;
-      for (const [key] of changes) {
+      for (const [key, row] of changes) {
+        if (key.startsWith(EVENTS) && row !== null) this.#sendEvent(followers, key.slice(0, -SORTABLE_BYTES), row);
         for (const pid of followers.get(key)?.values() ?? []) this.#answers.add(pid, [CHANGED, key], key.length);
         followers.delete(key);
       }
@@ -90,6 +95,11 @@ export class RequestServer {
   stop(): void {
     for (const call of this.#calls) this.#budget.giveBack(call);
     this.#calls.clear();
+  }
+
+  #sendEvent(followers: Followers, prefix: string, row: string): void {
+    for (const pid of followers.get(prefix)?.values() ?? [])
+      this.#answers.add(pid, [EMITTED, [prefix, row]], row.length);
   }
 
   /** A call that wrote nothing has seen the latest state only if no other host can have taken over yet. */
@@ -200,10 +210,14 @@ export class RequestServer {
     });
   }
 
-  #follow(key: string, pid: Pid): void {
+  #forgetSilentFollowers(): void {
     const nowMs = this.#host.at.env.now();
     if (nowMs > this.#followersSinceMs + 2 * POLL_MS)
       [this.#followers, this.#followersSinceMs] = [[new Map(), this.#followers[0]], nowMs];
+  }
+
+  #follow(key: string, pid: Pid): void {
+    this.#forgetSilentFollowers();
     const [recent, older] = this.#followers;
     older.get(key)?.delete(pid.key);
     recent.set(key, (recent.get(key) ?? new Map<string, Pid>()).set(pid.key, pid));

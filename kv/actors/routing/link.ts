@@ -13,6 +13,8 @@ export interface Exchanges {
   /** The answer says whether the parcels are durable in their inboxes. */
   mail: readonly [readonly [shard: number, stream: string, mustDrain: boolean, parcels: readonly Parcel[]], boolean];
   changes: readonly [ChangesRequest, Changes | null];
+  /** Asks the owner of an actor to send its events as they commit, for a few seconds. */
+  events: readonly [prefix: string, true];
   /** The answer is null if the host is not the limiter, or needs a request that is whole. */
   permits: readonly [PermitRequest, readonly Grant[] | null];
   /** The limiter tells a client that it has grants to collect. */
@@ -29,10 +31,13 @@ export type Request = {
   [K in keyof Exchanges]: readonly [id: number, kind: K, body: Exchanges[K][0]];
 }[keyof Exchanges];
 export type Requests = readonly [from: Pid, session: string, requests: readonly Request[]];
-/** An answer with the id `CHANGED` is the key of a row that the thread follows. */
+/** An answer with the id `CHANGED` is the key of a row that the thread follows, and one with `EMITTED` an `Emitted`. */
 export type Answer = readonly [id: number, answer: unknown];
 
+export type Emitted = readonly [prefix: string, row: string];
+
 export const CHANGED = 0;
+export const EMITTED = -1;
 
 const BATCH_BYTES = 1 << 20;
 
@@ -69,6 +74,7 @@ export class Batches<Item> {
 export class Link {
   /** Called with the key of a row that has changed since it was read with `follows`. */
   onChanged: ((key: string) => void) | null = null;
+  onEmitted: ((...emitted: Emitted) => void) | null = null;
   readonly #at: Scheduler;
   readonly #batches: Batches<Request>;
   readonly #pending = new Map<number, { readonly host: Pid; readonly onAnswer: (answer: never) => void }>();
@@ -120,6 +126,7 @@ export class Link {
   onAnswers(answers: readonly Answer[]): void {
     for (const [id, answer] of answers) {
       if (id === CHANGED) this.onChanged?.(answer as string);
+      else if (id === EMITTED) this.onEmitted?.(...(answer as Emitted));
       else this.#settle(id, answer);
     }
   }
