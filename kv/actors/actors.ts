@@ -180,7 +180,7 @@ export function actors<A extends Actor, Args extends readonly unknown[] = []>(
   const handle: Actors<A> = {
     type: name,
     get: (key, callOptions = {}) => createCaller(definition, key, callOptions) as ActorStub<A>,
-    send: (key: string, sendOptions: ActorSendOptions = {}) => createSender(receivers, key, sendOptions) as never,
+    send: (key: string, sendOptions?: ActorSendOptions) => createSender(receivers, key, sendOptions ?? {}) as never,
     status: (message) =>
       admit(async () => readStatus(currentScheduler(), followedOf(type, `${name}.status`, message))) as never,
     result: (message, resultOptions = {}) => ownPromise(result(type, message, resultOptions)) as never,

@@ -74,7 +74,6 @@ export class Limiter {
   /** Those of the latest request. */
   #limits: Limits = { type: NO_LIMIT, group: NO_LIMIT };
   #offsetMs = 0;
-  #windows = 0;
   #clock: Timer | null = null;
 
   private constructor(host: LimiterHost) {
@@ -160,8 +159,10 @@ export class Limiter {
     for (const usage of [this.#type, group]) this.#count(usage, Math.max(0, gone - returned));
     share.wanted[0] = Math.max(0, wanted[0] - offered[0]);
     share.wanted[1] = Math.max(0, wanted[1] - offered[1]);
-    if (share.wanted[0] === 0) (group.wanting.delete(share), client.stalled.delete(share));
-    else if (!group.wanting.has(share)) (client.stalled.size > 0 ? client.stalled : group.wanting).add(share);
+    // A share must not overtake those that wait for a slot of the same client.
+    const queue = client.stalled.size > 0 && !group.wanting.has(share) ? client.stalled : group.wanting;
+    if (share.wanted[0] > 0) queue.add(share);
+    else queue.delete(share);
     if (share.wanted[0] === 0 && !client.holding.has(share) && client.shares.delete(name)) group.shares -= 1;
     this.#onChanged(group);
   }
@@ -189,10 +190,9 @@ export class Limiter {
   #expire(usage: Usage): void {
     const [{ timers }, nowMs] = [this.#host.at, this.#nowMs];
     const dueMs = usage.window.expire(nowMs, this.#limitOf(usage).rate);
-    if (usage.timer !== null) (timers.drop(usage.timer), (this.#windows -= 1));
+    if (usage.timer !== null) timers.drop(usage.timer);
     const onDue = (): void => void (this.#host.isOpen() && (this.#expire(usage), this.#allocate()));
     usage.timer = dueMs === Infinity ? null : timers.add(dueMs - nowMs, onDue);
-    if (usage.timer !== null) this.#windows += 1;
     if (usage !== this.#type) this.#onChanged(usage as Group);
   }
 
@@ -200,7 +200,7 @@ export class Limiter {
     if (group.wanting.size > 0) this.#ready.add(group);
     if (group.window.count > 0) return;
     if (group.isStored) this.#changedGroups.add(group);
-    if (group.shares === 0) (this.#groups.delete(group.name), this.#ready.delete(group));
+    if (group.shares === 0 && this.#groups.delete(group.name)) this.#ready.delete(group);
   }
 
   #limitOf(usage: Usage): Limit {
@@ -229,7 +229,11 @@ export class Limiter {
         if (group.wanting.size > 0) this.#ready.add(group);
       }
     for (const share of granted) {
-      const spare = Math.min(share.wanted[1] - share.wanted[0], this.#startsLeft(this.#type), this.#startsLeft(share.group));
+      const spare = Math.min(
+        share.wanted[1] - share.wanted[0],
+        this.#startsLeft(this.#type),
+        this.#startsLeft(share.group),
+      );
       if (spare > 0) this.#grant(share, 0, spare);
     }
     for (const client of this.#changedClients)
@@ -287,8 +291,9 @@ export class Limiter {
   #saveClock(): void {
     const host = this.#host;
     host.rows.set(TYPE_ROW, termToText([this.#nowMs, this.#limits, this.#type.window.entries]));
-    if (this.#windows > 0)
-      this.#clock ??= host.at.timers.add(CLOCK_MS, () => ((this.#clock = null), host.isOpen() && this.#saveClock()));
+    const isCounting = (): boolean => [this.#type, ...this.#groups.values()].some(({ window }) => window.count > 0);
+    const again = (): void => void (host.isOpen() && isCounting() && this.#saveClock());
+    if (this.#clock?.fire == null) this.#clock = host.at.timers.add(CLOCK_MS, again);
   }
 
   #clientOf(host: Pid, kind: Client['kind']): Client {

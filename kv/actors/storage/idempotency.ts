@@ -3,14 +3,16 @@
  * followed message _own_ their row until they end, and keep their status in it (PROTOCOL.md, 11.22).
  */
 import { hash } from 'node:crypto';
+import type { Env } from '../../../runtime/index.ts';
 import { termToText, textToTerm } from '../../../runtime/internal.ts';
 import { decodeValue, encodeKey } from '../../key.ts';
 import { field, fieldsIn, numberAt, sortable, SORTABLE_BYTES } from '../../shards/bytes.ts';
+import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { actorError } from '../error-messages.ts';
 import { ITEM_BYTES_MAX } from '../item-size.ts';
 import type { Message } from '../message.ts';
 import { failed, shortened, type Outcome } from '../outcome.ts';
-import type { ActorRecord, RecordKeeper } from './record.ts';
+import type { Notes } from './head.ts';
 import { IDEMPOTENCY_KEYS } from './row-keys.ts';
 
 export interface KeyedRequest {
@@ -36,6 +38,20 @@ export interface KeyRow {
   readonly owner: KeyOwner | null;
 }
 
+/** The record of the actor. */
+interface KeyedActor {
+  readonly tag: string;
+  readonly rows: OwnedRows;
+  readonly notes: Readonly<Notes>;
+  keepUntil(untilMs: number): void;
+  touch(): void;
+}
+
+export interface Retention {
+  readonly env: Env;
+  readonly retentionMs: number;
+}
+
 type Found = string | null | Promise<string | null>;
 
 export const KEY_DIGEST_LENGTH = 22;
@@ -59,7 +75,7 @@ export function keyDigestOf({ method, idempotencyKey }: KeyedRequest): string {
   return shortHash(`${method} ${idempotencyKey}`);
 }
 
-export function rowOfKey({ tag }: ActorRecord, request: KeyedRequest): string {
+export function rowOfKey({ tag }: KeyedActor, request: KeyedRequest): string {
   return IDEMPOTENCY_KEYS + tag + keyDigestOf(request);
 }
 
@@ -71,15 +87,15 @@ export function argumentsDigestOf({ args }: KeyedRequest): string {
 }
 
 export class IdempotencyKeys {
-  readonly #record: ActorRecord;
-  readonly #keeper: RecordKeeper;
+  readonly #record: KeyedActor;
+  readonly #retention: Retention;
   /** The rows for the requests that wait for their turn, so that these do not read one after another. */
   readonly #prefetched = new Map<string, Found>();
   #writes = 0;
 
-  constructor(record: ActorRecord, keeper: RecordKeeper) {
+  constructor(record: KeyedActor, retention: Retention) {
     this.#record = record;
-    this.#keeper = keeper;
+    this.#retention = retention;
   }
 
   prefetch(request: KeyedRequest): void {
@@ -151,7 +167,7 @@ export class IdempotencyKeys {
   }
 
   get #untilMs(): number {
-    return Math.ceil(this.#keeper.env.systemTime() + this.#keeper.retentionMs);
+    return Math.ceil(this.#retention.env.systemTime() + this.#retention.retentionMs);
   }
 
   #store(key: string, row: string, isNew = false): void {
@@ -189,7 +205,7 @@ export class IdempotencyKeys {
 
   #outcomeOf(request: KeyedRequest | Message, call: string, found: string | null): Outcome | null {
     const forgotten = (): Outcome => failed(actorError('actor_call_forgotten', 'unknown', { call }));
-    const { env, retentionMs } = this.#keeper;
+    const { env, retentionMs } = this.#retention;
     const row = holding(found, 'id' in request ? request : { sentMs: env.systemTime() });
     if (row === null) {
       const forgottenMs = Math.max(this.#record.notes.keysForgottenMs ?? 0, env.systemTime() - retentionMs);

@@ -1,19 +1,16 @@
 /** An actor as its owner has it: the head after the calls that have finished. It may not be durable yet. */
-import type { Env } from '../../../runtime/index.ts';
 import { sortable } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { exists, type ActorTimer, type Head, type Notes, type StateLayout } from './head.ts';
-import { IdempotencyKeys } from './idempotency.ts';
+import { IdempotencyKeys, type Retention } from './idempotency.ts';
 import { ResultLog, SESSION_MS } from './results.ts';
 import { PARKED, QUEUES, tagOf } from './row-keys.ts';
 import { RowQueue, type Queued } from './row-queue.ts';
 import type { Counts, ShardRecord } from './shard-record.ts';
 
 /** What saves a record. */
-export interface RecordKeeper {
+export interface RecordKeeper extends Retention {
   readonly rows: OwnedRows;
-  readonly env: Env;
-  readonly retentionMs: number;
   onChanged(record: ActorRecord): void;
 }
 
