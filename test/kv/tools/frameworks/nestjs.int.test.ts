@@ -1,15 +1,15 @@
 /** The NestJS module and decorator in real Nest applications. Their jobs are fired by hand. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { Inject, Module, type INestApplicationContext, type Type } from '@nestjs/common';
+import { Inject, Module, type INestApplicationContext, type Provider } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Cron, CronExpression, ScheduleModule, SchedulerRegistry, type CronOptions } from '@nestjs/schedule';
 import { latestTick } from '../../../../kv/tools/frameworks/nestjs-ticks.ts';
 import { OncePerTick, QUORATE, QuorateModule } from '../../../../kv/tools/frameworks/nestjs.ts';
-import { kv, type Quorate } from '../../../../kv/index.ts';
+import { Actor, actors, kv, type Actors, type Quorate } from '../../../../kv/index.ts';
 import { prepareStreams, subscribeToAll } from './streams.ts';
 import { unlessSoak } from '../../../kit/soak.ts';
 
@@ -17,8 +17,8 @@ const ALONE = { dataDir: null, logger: false } as const;
 
 const BY_HAND = { disabled: true, waitForCompletion: true };
 
-async function startApp(t: TestContext, provider: Type): Promise<INestApplicationContext> {
-  @Module({ providers: [provider] })
+async function startApp(t: TestContext, ...providers: Provider[]): Promise<INestApplicationContext> {
+  @Module({ providers })
   class Feature {}
   @Module({ imports: [Feature, QuorateModule.forRoot(ALONE), ScheduleModule.forRoot()] })
   class App {}
@@ -44,6 +44,37 @@ test('every module can inject the node, which runs until the application has shu
   await service.quorate.ready();
   await app.close();
   assert.deepEqual([service.saved, service.quorate.node.isStopping], ['saved', true]);
+});
+
+test('an actor gets a provider through a factory provider, and its running call ends before the shutdown', async (t) => {
+  const requests = new EventEmitter();
+  class Http {
+    get(path: string): Promise<string> {
+      return new Promise((respond) => requests.emit('request', () => respond(`body of ${path}`)));
+    }
+    beforeApplicationShutdown(): void {
+      requests.emit('closing');
+    }
+  }
+  class Page extends Actor {
+    state = { body: '' };
+    readonly #http: Http;
+    constructor(http: Http) {
+      super();
+      this.#http = http;
+    }
+    async load(): Promise<string> {
+      return (this.state.body = await this.#http.get(this.key));
+    }
+  }
+  const useFactory = (http: Http): Actors<Page> => actors('page', Page, { create: () => new Page(http) });
+  const app = await startApp(t, Http, { provide: 'pages', inject: [Http], useFactory });
+  const { node } = app.get<Quorate>(QUORATE);
+  const loaded = app.get<Actors<Page>>('pages').get('/home').load();
+  const [respond] = (await once(requests, 'request')) as [() => void];
+  requests.once('closing', () => setImmediate(respond));
+  await app.close();
+  assert.deepEqual([await loaded, node.isStopping], ['body of /home', true]);
 });
 
 test('open streams end before the application waits for its server', { timeout: 30_000 }, async (t) => {
