@@ -267,6 +267,31 @@ test('fastify: three instances sell ten apples in total, and refuse further orde
   }
 });
 
+test('webhooks: the demo retries, parks and erases, and the small tenant overtakes the large one', async (context) => {
+  const [demo] = startInstances(context, 'webhooks', 1) as [Program];
+  assert.equal(await demo.ended(), 0, demo.output());
+  const requestsAt = (path: string): string[] =>
+    Array.from(demo.output().matchAll(new RegExp(`^${path} got (.*)$`, 'gm')), ([, line]) => line as string);
+  assert.deepEqual(requestsAt('/small/busy'), ['order-1, attempt 1: 429', 'order-1, attempt 2: 200']);
+  assert.deepEqual(requestsAt('/former/gone'), ['order-1, attempt 1: 410']);
+  assert.ok(requestsAt('/large/orders').length < 200);
+});
+
+test('streaming-chat: the tokens of an answer arrive as server-sent events', async (context) => {
+  const [instance] = startInstances(context, 'streaming-chat', 1) as [Program];
+  const [, url] = await instance.printed(/chat at (\S+)\n/);
+  const { body } = await fetch(`${url}/events`);
+  await fetch(`${url}/ask?text=2`, { method: 'POST' });
+  let received = '';
+  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? [])
+    if ((received += chunk).includes('"ending":"done"')) break;
+  const tokens = Array.from(
+    received.matchAll(/"token".*"text":(".*")/g),
+    ([, json = '']) => JSON.parse(json) as string,
+  );
+  assert.equal(tokens.join(''), 'You wrote "2". I can only count: 1 2');
+});
+
 for (const name of ['node-cron', 'nestjs'])
   test(
     `${name}: two instances run each tick once, and one continues when the other stops`,
