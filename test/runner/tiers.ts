@@ -53,6 +53,8 @@ export const RUN_ALONE: readonly string[] = [
 export const RUN_ALONE_IN_SOAK: readonly string[] = [
   'conformance/supervisors.soak',
   'deployments/',
+  'examples/streaming-chat.soak',
+  'examples/webhooks.soak',
   'faults/faults.soak',
   'kv/membership/os-processes.int',
   'kv/tools/dashboard/incident.soak',
