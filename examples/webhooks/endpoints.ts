@@ -26,7 +26,11 @@ class Endpoint extends Actor {
   async deliver(event: WebhookEvent): Promise<void> {
     // An event that is published during an erasure may arrive after it.
     if (this.state.url === '') return;
-    const headers = { 'webhook-id': event.id, 'webhook-attempt': String(this.attempt) };
+    const headers = {
+      'webhook-id': event.id,
+      'webhook-attempt': String(this.attempt),
+      'webhook-sent-at': new Date().toISOString(),
+    };
     await this.#http.post(this.state.url, event.data, headers, this.signal);
     this.state.delivered += 1;
     this.state.problem = null;
@@ -45,9 +49,10 @@ export const endpoints = actors('endpoint', Endpoint, {
   // Other errors, such as a refused connection, have neither field and get the usual backoff.
   retry: (error: Partial<HttpError>) => (error.status === 410 ? 'park' : error.retryAfterMs),
   onParked: 'reportProblem',
-  // The rate holds for all instances together, and the tenants take turns.
+  // The rate holds for all instances together. Delays in transit can bunch requests, so stay below a receiver's limit.
   rate: { limit: 20, perMs: 1000 },
   limited: ['deliver'],
+  // The tenants take turns.
   group: (key) => key.slice(0, key.indexOf('/')),
 });
 

@@ -9,6 +9,9 @@ import { until } from '../kit/wait.ts';
 import { startInstances, type Instance } from './instances.ts';
 
 const RATE_PER_SECOND = 20;
+/** The rate limits when requests start. On a busy machine, some arrive several hundred milliseconds late. */
+const ARRIVALS_PER_SECOND_MAX = 30;
+const BACKLOG = 200;
 const LARGE = Array.from({ length: 24 }, (_, i) => `/large/e${i}`);
 const skip = skipWithoutPostgres();
 
@@ -16,6 +19,7 @@ interface Arrival {
   readonly path: string;
   readonly id: string;
   readonly attempt: number;
+  readonly sentMs: number;
   readonly atMs: number;
 }
 
@@ -29,7 +33,13 @@ interface Receiver {
 async function startReceiver(context: TestContext): Promise<Receiver> {
   const server = createServer(({ url: path = '', headers }, response) => {
     const [id, attempt] = [String(headers['webhook-id']), Number(headers['webhook-attempt'])];
-    const arrival = { path, id, attempt, atMs: performance.now() };
+    const arrival = {
+      path,
+      id,
+      attempt,
+      sentMs: Date.parse(String(headers['webhook-sent-at'])),
+      atMs: performance.now(),
+    };
     receiver.arrivals.push(arrival);
     receiver.answer(response, arrival);
   });
@@ -68,9 +78,28 @@ function busiestSecond(times: readonly number[]): number {
   return Math.max(...times.map((from) => times.filter((atMs) => atMs >= from && atMs < from + 1000).length));
 }
 
-test('the checkers notice an event out of order and a burst across two seconds', () => {
+function assertRate(arrivals: readonly Pick<Arrival, 'sentMs' | 'atMs'>[]): void {
+  const sent = busiestSecond(arrivals.map(({ sentMs }) => sentMs));
+  const arrived = busiestSecond(arrivals.map(({ atMs }) => atMs));
+  assert.ok(sent > 0 && sent <= RATE_PER_SECOND, `${sent} requests were sent within one second`);
+  assert.ok(arrived <= ARRIVALS_PER_SECOND_MAX, `${arrived} requests arrived within one second`);
+}
+
+/** An event waits longer if its actor is just moving to a restarted instance, so the tight bound is on the median. */
+function assertTurns(waits: readonly number[]): void {
+  const median = waits.toSorted((a, b) => a - b)[Math.floor(waits.length / 2)] as number;
+  assert.ok(median <= 10 && Math.max(...waits) < BACKLOG / 2, `The small tenant waited for ${waits.join()} requests`);
+}
+
+test('the checkers notice an event out of order, a burst and a starved tenant', () => {
   assert.deepEqual(withoutRepeats(['1', '1', '2', '1']), ['1', '2', '1']);
-  assert.equal(busiestSecond([0, 900, 1100, 1800, 2900]), 3);
+  assert.throws(() => assertRate(Array.from({ length: 21 }, (_, i) => ({ sentMs: 500 + 49 * i, atMs: 100 * i }))));
+  assert.throws(() => assertRate(Array.from({ length: 31 }, (_, i) => ({ sentMs: 100 * i, atMs: i }))));
+  for (const waits of [
+    [0, 24, 24],
+    [0, 0, BACKLOG],
+  ])
+    assert.throws(() => assertTurns(waits));
 });
 
 test('webhooks keep their order, rate and turns through a rolling deploy and a kill -9', { skip }, async (context) => {
@@ -87,16 +116,17 @@ test('webhooks keep their order, rate and turns through a rolling deploy and a k
   const backlog = (): number =>
     LARGE.reduce((sum, path) => sum + published.large.length - new Set(idsOf(receiver.at(path))).size, 0);
   const fillBacklog = async (instance: Instance): Promise<void> => {
-    while (backlog() < 200) await publish(instance, 'large');
+    while (backlog() < BACKLOG) await publish(instance, 'large');
   };
+  /** For each event of the small tenant, the number of requests that arrived while it waited. */
+  const waits: number[] = [];
   const overtake = async (instance: Instance): Promise<void> => {
     await fillBacklog(instance);
     await publish(instance, 'small');
     const before = arrivals.length;
     const isLatest = ({ path, id }: Arrival): boolean => path === '/small/e' && id === published.small.at(-1);
     await until(() => arrivals.some(isLatest));
-    const others = arrivals.findIndex(isLatest) - before;
-    assert.ok(others <= RATE_PER_SECOND, `${others} requests came before that of the small tenant`);
+    waits.push(arrivals.findIndex(isLatest) - before);
   };
 
   for (const instance of instances) {
@@ -129,8 +159,8 @@ test('webhooks keep their order, rate and turns through a rolling deploy and a k
   assert.deepEqual(withoutRepeats(idsOf(receiver.at('/small/e'))), published.small);
   const isCountedOnce = ({ delivered }: { delivered: number }): boolean => delivered === published.large.length;
   await until(async () => (await statesOf(second, 'large')).every(isCountedOnce));
-  const busiest = busiestSecond(arrivals.map(({ atMs }) => atMs));
-  assert.ok(busiest <= RATE_PER_SECOND, `${busiest} requests arrived within one second`);
+  assertRate(arrivals);
+  assertTurns(waits);
 });
 
 test('Retry-After delays an event, 410 parks it, and an erased tenant gets nothing more', { skip }, async (context) => {
