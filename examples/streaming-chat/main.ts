@@ -37,7 +37,6 @@ async function serve({ method, url = '/', headers }: IncomingMessage, response: 
     await chats.get(chat).ask((query.get('text') ?? '').slice(0, 500));
     response.writeHead(202).end();
   } else if (method === 'POST' && pathname === '/stop') {
-    // A call also reaches a host that is shutting down, whereas a message would wait for the next host.
     await chats.get(chat).stop(Number(query.get('turn')));
     response.writeHead(204).end();
   } else {

@@ -1,4 +1,6 @@
-/** A mock of the tenants' servers. A path that ends in `/gone` answers 410, and one in `/busy` refuses first attempts. */
+/**
+ * A mock of the tenants' servers. A path that ends in `/gone` answers 410, and one in `/busy` refuses first attempts.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -125,7 +125,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   actor_timer_parked: error(
     (f) =>
-      `Timer ${f.timer} for ${f.call} is listed as the parked message ${f.id} after ${f.attempts} attempts, and ${f.isSuspended ? 'waits until you retry or discard it' : 'is still retried'}. Its error: ${withStack(f)}`,
+      `Timer ${f.timer} for ${f.call} is listed as the parked message ${f.id} after attempt ${f.attempts}, and ${f.isSuspended ? 'waits until you retry or discard it' : 'is still retried'}. Its error: ${withStack(f)}`,
   ),
   actor_message_failed: warn(
     (f) => `${f.call} failed for message ${f.id} and is retried in ${f.retryMs} ms: ${withStack(f)}`,
@@ -133,7 +133,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   actor_message_waits: warn((f) => `Message ${f.id} for ${f.call} waits for a deploy: ${f.detail}`),
   actor_message_parked: error(
     (f) =>
-      `Message ${f.id} for ${f.call} was parked after ${f.attempts} attempts${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${withStack(f)}`,
+      `Message ${f.id} for ${f.call} was parked after attempt ${f.attempts}${f.isBlocking ? ', and the later messages of the actor wait for it' : ''}. Retry or discard it. Its error: ${withStack(f)}`,
   ),
   actors_migrating: info(
     (f) => `Migrating the actors of an earlier release: ${f.types.join(', ')}. Calls and reads of actors wait for it.`,

@@ -50,9 +50,9 @@ function read(
       const call = `${instance.label}.${invocation.method}`;
       interrupt(failed(actorError('actor_method_stuck', 'unknown', { call, limit })));
     });
-    const listeners = [self.signal, signal].map((one) => onAbort(one, () => interrupt(runner.interrupted())));
-    const start = (): void =>
-      void (signal?.aborted === true || !self.alive ? interrupt(runner.interrupted()) : run().then(finish));
+    const abandon = (): void => interrupt(runner.interrupted(signal?.aborted === true || undefined));
+    const listeners = [self.signal, signal].map((one) => onAbort(one, abandon));
+    const start = (): void => void (signal?.aborted === true || !self.alive ? abandon() : run().then(finish));
     record.rows.after(record.group, start);
   });
 }

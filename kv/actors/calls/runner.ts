@@ -199,8 +199,8 @@ export class Runner {
   }
 
   /** The outcome of a method whose process has ended. */
-  interrupted(): Outcome {
-    const condition = this.#isCanceled ? 'actor_canceled' : 'actor_interrupted';
+  interrupted(isCanceled: boolean = this.#isCanceled): Outcome {
+    const condition = isCanceled ? 'actor_canceled' : 'actor_interrupted';
     return failed(actorError(condition, 'unknown', { actor: this.instance.label }));
   }
 }

@@ -39,6 +39,10 @@ export class HostedShard implements WorkingShard {
     return this.#site.signal;
   }
 
+  get isStopping(): boolean {
+    return this.#site.isStopping;
+  }
+
   /** Whether it may start messages, tasks and timers. */
   get mayStartWork(): boolean {
     return this.status === 'serving' && this.isReady && !this.#site.isStopping && !this.#site.isPaused;

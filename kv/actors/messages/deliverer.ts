@@ -8,12 +8,13 @@ import type { Queued } from '../storage/row-queue.ts';
 import { permitFor, runOf, type Claim } from './claim.ts';
 import { withdrawReport } from './decisions.ts';
 import { onFailure, type Failure, type FailingActor } from './failures.ts';
-import { crashOutcome, type Quarantine } from './quarantine.ts';
+import { crashOutcome, type Quarantine, type WorkingShard } from './quarantine.ts';
 
 export interface Receiver extends FailingActor {
   readonly runner: Runner;
   readonly turns: Turns;
   readonly quarantine: Quarantine;
+  readonly shard: WorkingShard;
 }
 
 /** The first message of an inbox, when it may run. */

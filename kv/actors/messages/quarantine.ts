@@ -16,6 +16,7 @@ export interface Startable {
 
 export interface WorkingShard {
   readonly mayStartWork: boolean;
+  readonly isStopping: boolean;
   /** Aborts when the host has ended. */
   readonly signal: AbortSignal;
 }

@@ -1,12 +1,12 @@
 /** One attempt of a task. Its events and its progress join the open commit at once, without the actor's turn. */
-import { onAbort } from '../../../runtime/internal.ts';
+import { abortWith, onAbort } from '../../../runtime/internal.ts';
 import type { StoreError } from '../../errors.ts';
 import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
 import { appendEvents } from '../events/event-log.ts';
 import { encodeMessage, type Message } from '../message.ts';
 import { ITEM_BYTES, WRITTEN_BYTES_MAX, type RunningTask } from '../state/transaction.ts';
-import type { FailingActor } from './failures.ts';
+import type { Receiver } from './deliverer.ts';
 
 /** The reason with which the erasure of an actor aborts its tasks. */
 export const ERASED: unique symbol = Symbol('erased');
@@ -14,7 +14,7 @@ export const ERASED: unique symbol = Symbol('erased');
 export class TaskAttempt implements RunningTask {
   /** The task as its row has it, except for a start that the quarantine has recorded. */
   message: Message;
-  readonly #actor: FailingActor;
+  readonly #actor: Receiver;
   readonly #row: string;
   readonly #starts: number | undefined;
   readonly #removed: AbortSignal;
@@ -23,12 +23,18 @@ export class TaskAttempt implements RunningTask {
   #bytes = 0;
 
   /** `removed` aborts when the row of the task is gone. */
-  constructor(actor: FailingActor, row: string, message: Message, starts: number | undefined, removed: AbortSignal) {
+  constructor(actor: Receiver, row: string, message: Message, starts: number | undefined, removed: AbortSignal) {
     this.#actor = actor;
     this.#row = row;
     this.message = message;
     this.#starts = starts;
     this.#removed = removed;
+    abortWith(removed, this.#ended);
+  }
+
+  /** Aborts when the attempt has ended, or must end. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
   }
 
   get progress(): string | undefined {
@@ -47,7 +53,7 @@ export class TaskAttempt implements RunningTask {
   }
 
   saveProgress(progress: string): Promise<void> {
-    const { record } = this.#actor;
+    const { record, shard } = this.#actor;
     this.#write(progress.length);
     this.message = { ...this.message, progress };
     record.mail.tasks.replace(this.#row, encodeMessage({ ...this.message, starts: this.#starts }));
@@ -55,7 +61,8 @@ export class TaskAttempt implements RunningTask {
     record.touch();
     const saved = new Promise<void>((resolve, reject) => {
       const unlisten = onAbort(this.#ended.signal, () => reject(this.#endedError()));
-      record.rows.after(record.group, () => (unlisten(), resolve()));
+      // The task would otherwise hold up its whole shard until the shutdown aborts it. Here, it loses no work.
+      record.rows.after(record.group, () => (shard.isStopping ? this.end() : (unlisten(), resolve())));
     });
     // A task need not await it, and an unhandled rejection would end the OS process.
     saved.catch(() => undefined);
@@ -69,7 +76,7 @@ export class TaskAttempt implements RunningTask {
   /** What the task writes without an `await` between commits together, so the group closes only afterward. */
   #write(size: number): void {
     const [{ at, record }, bytes] = [this.#actor, ITEM_BYTES + size];
-    if (this.#ended.signal.aborted || this.#removed.aborted) throw this.#endedError();
+    if (this.signal.aborted) throw this.#endedError();
     if (this.#bytes + bytes > WRITTEN_BYTES_MAX)
       throw actorError('actor_task_too_fast', 'not-applied', { call: this.#label, limit: WRITTEN_BYTES_MAX });
     this.#bytes += bytes;

@@ -97,7 +97,7 @@ export class Tasks {
     if (!definition.readOnly.has(task.method)) return this.#inTurn(started, () => this.#runAsMessage(started));
     const attempt = new TaskAttempt(actor, key, task, starts, removed);
     const run = runOf(actor, task, permit, attempt);
-    const outcome = await runReader(actor, runner.invocationOf(task, run), removed);
+    const outcome = await runReader(actor, runner.invocationOf(task, run), attempt.signal);
     return this.#inTurn(started, () => {
       if (hasReturned(outcome)) record.keys.complete(task, outcome);
       this.#finish(key, attempt.message, { outcome, run });

@@ -162,6 +162,21 @@ for (const end of ['crash', 'stop'] as const)
       );
     }));
 
+test('a shutdown hands a task over when it has saved its progress, and uses no attempt', () =>
+  simulateActors(Report, { actors: { readOnly } }, async ({ cluster, subjects, byRole }) => {
+    const [owner, other] = await byRole();
+    const task = await other.run(() => subjects.send('a', { follow }).count(100, 1000));
+    await cluster.advance(2500);
+    await cluster.stop(owner);
+    await cluster.until(() => runs.length === 3);
+    assert.deepEqual(labels(), ['from 0', 'aborted', 'from 3']);
+    assert.deepEqual(await other.run(() => sleep(100).then(() => subjects.status(task))), {
+      status: 'running',
+      attempts: 0,
+      progress: 3,
+    });
+  }));
+
 test('a task that is canceled from another instance is aborted, stores nothing more, and is not retried', () =>
   simulateActors(Report, { actors: { readOnly } }, async ({ cluster, subjects, byRole }) => {
     const [, other, third] = await byRole();
