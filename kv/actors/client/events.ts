@@ -9,7 +9,7 @@ import { decodeValue } from '../../key.ts';
 import { listRows } from '../../shards/pages.ts';
 import { assertActorKey, labelOf, type Address } from '../address.ts';
 import { actorError } from '../error-messages.ts';
-import { digestAfter, eventIn, type EventRow } from '../events/event-log.ts';
+import { digestAfter, eventsIn, PACK_MAX, type EventRow } from '../events/event-log.ts';
 import type { Head } from '../storage/head.ts';
 import { eventKey, EVENTS, tagOf } from '../storage/row-keys.ts';
 import { channelAt } from './channel.ts';
@@ -146,7 +146,12 @@ async function* stream(
 export async function readEvents(at: Scheduler, { type, key }: Address, from: number, to: number): Promise<EventRow[]> {
   if (from >= to) return [];
   const [{ committed }, tag] = [channelAt(at, type), tagOf(key)];
-  const range = { from: eventKey(tag, from), to: eventKey(tag, to) };
-  const rows = await listRows((query) => committed.page(shardOfActor(key), query), { range, limit: to - from });
-  return rows.map(([, row]) => eventIn(row));
+  const range = { from: eventKey(tag, from), to: eventKey(tag, PACK_MAX * Math.ceil((to - 1) / PACK_MAX) + 1) };
+  const rows = await listRows((query) => committed.page(shardOfActor(key), query), {
+    range,
+    limit: to - from + PACK_MAX,
+  });
+  // An event is there twice if it was packed between two pages.
+  const events = new Map(rows.flatMap(([, row]) => eventsIn(row)).map((event) => [event.number, event]));
+  return [...events.values()].filter(({ number }) => number >= from && number < to);
 }

@@ -7,7 +7,7 @@ import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { ignoreStoreError } from '../../coordination/retry.ts';
 import type { CommittedRows } from '../../shards/committed-rows.ts';
 import { ownerOf } from '../../shards/shard-map.ts';
-import { eventIn, type EventRow } from '../events/event-log.ts';
+import { eventsIn, type EventRow } from '../events/event-log.ts';
 import type { Router } from '../routing/router.ts';
 import { headIn, type Head } from '../storage/head.ts';
 import { EVENTS, headKey, HEADS } from '../storage/row-keys.ts';
@@ -58,7 +58,7 @@ export class Feeds {
     this.#router = router;
     this.#committed = committed;
     router.link.onChanged = (key) => refresh(this.#feeds.get(key));
-    router.link.onEmitted = (prefix, row) => addEvent(this.#feeds.get(prefix), eventIn(row));
+    router.link.onEmitted = (prefix, row) => addEvents(this.#feeds.get(prefix), eventsIn(row));
     router.listeners.add(() => {
       for (const feed of this.#feeds.values()) if (feed.owner !== this.#ownerOf(feed)) refresh(feed);
     });
@@ -147,11 +147,15 @@ export class Feeds {
   }
 }
 
-function addEvent(feed: Feed | undefined, event: EventRow): void {
+/** A pack may repeat events that were sent before. */
+function addEvents(feed: Feed | undefined, events: readonly EventRow[]): void {
   if (feed === undefined) return;
-  const recent = [...feed.latest.recent.slice(1 - RECENT_MAX), event];
+  const recent = [
+    ...feed.latest.recent.filter(({ number }) => number < (events[0] as EventRow).number),
+    ...events,
+  ].slice(-RECENT_MAX);
   let bytes = 0;
-  const dropped = recent.findLastIndex((one) => (bytes += one.event.length) > RECENT_BYTES && one !== event);
+  const dropped = recent.findLastIndex((one) => (bytes += one.event.length) > RECENT_BYTES && one !== events.at(-1));
   feed.latest = { ...feed.latest, recent: recent.slice(dropped + 1) };
   for (const listener of feed.listeners) listener();
 }

@@ -4,7 +4,7 @@ import { rangeAfter, rangeOfPrefix, type KeyRange } from '../../order.ts';
 import { SORTABLE_BYTES } from '../../shards/bytes.ts';
 import { scanRows, type Row, type RowPage } from '../../shards/pages.ts';
 import { labelOf } from '../address.ts';
-import { dropEventsBelow, eventIn } from '../events/event-log.ts';
+import { dropEventsBelow, eventsIn } from '../events/event-log.ts';
 import { messageIn, type Message } from '../message.ts';
 import type { Receiver } from '../messages/deliverer.ts';
 import { beginErasure } from '../messages/erasure.ts';
@@ -77,7 +77,7 @@ async function removeExpired(actor: Receiver): Promise<void> {
     return true;
   };
   const removeEvents = (rows: readonly Row[]): boolean => {
-    const events = rows.map(([, row]) => eventIn(row));
+    const events = rows.flatMap(([, row]) => eventsIn(row));
     const kept = events.find(({ untilMs }) => untilMs > nowMs);
     dropEventsBelow(record, kept?.number ?? (events.at(-1)?.number ?? 0) + 1);
     earliestMs = Math.min(earliestMs, kept?.untilMs ?? Infinity);

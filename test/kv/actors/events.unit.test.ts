@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { ActorEvent, ActorEventsOptions } from '../../../kv/index.ts';
 import { ROWS } from '../../../kv/shards/stored-rows.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { keysUpTo, onOneNode, simulateActors, simulated } from './kit.ts';
+import { countByLetter, keysUpTo, onOneNode, simulateActors, simulated } from './kit.ts';
 import { APPLIED_MS, registersIn } from './registers.ts';
 import { Table } from './table.ts';
 
@@ -27,6 +27,17 @@ test('a subscriber gets each committed event once and in order, also across dest
     await stub.publish([{ last: new Date(0) }]);
     assert.deepEqual(eventsIn(await early), [undefined, null, ...many, { last: new Date(0) }]);
     assert.deepEqual(await take(403), await early);
+  }));
+
+test('events that follow each other quickly share a row, and a subscriber resumes inside it', () =>
+  onOneNode(Table, { eventsMax: 60 }, async (subjects) => {
+    await subjects.get('a').publish(keysUpTo(70));
+    await sleep(APPLIED_MS);
+    assert.equal((await countByLetter())['e'], 10);
+    const all = await take(60);
+    assert.deepEqual(eventsIn(all), keysUpTo(70).slice(10));
+    for (const [i, { cursor }] of all.slice(0, -1).entries())
+      assert.deepEqual(await take(1, { after: cursor }), [all[i + 1]]);
   }));
 
 test("a subscriber resumes behind its cursor, or with 'now' behind the latest event", () =>

@@ -39,7 +39,7 @@ test('messages that were sent, forwarded, delayed, retried and discarded leave n
 test('expired idempotency keys and events leave nothing, not even the actor if it has no state', () =>
   onOneNode(Table, { idleMs: 500, retentionMs: 15_000 }, async (subjects) => {
     await Promise.all(keysUpTo(20).map((idempotencyKey) => subjects.send('a', { idempotencyKey }).publish([1])));
-    assert.ok((await storedRows()).length > 40);
+    assert.ok((await storedRows()).length > 22);
     await sleep(6000);
     assert.deepEqual(await storedRows(), []);
   }));
