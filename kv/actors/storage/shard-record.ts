@@ -91,7 +91,9 @@ export class ShardRecord {
 
   /** Returns undefined if the lane has no rows. */
   find(schedule: number, lane: string): RowQueue | undefined {
-    return lane === '' ? this.#schedules[schedule] : this.#lanes.get(lane)?.[Number(schedule === SCHEDULES.tasks)];
+    if (lane === '') return this.#schedules[schedule];
+    const queues = this.#lanes.get(lane);
+    return schedule === SCHEDULES.inbox ? queues?.[0] : schedule === SCHEDULES.tasks ? queues?.[1] : undefined;
   }
 
   /** Returns a queue that is about to be changed. */
