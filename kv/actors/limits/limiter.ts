@@ -129,6 +129,8 @@ export class Limiter {
       this.#clients.delete(key);
       this.#changedClients.delete(client);
       this.#host.rows.set(key, null);
+      // Its starts have moved from its row into the window of the type, which must be in the same commit.
+      this.#saveClock();
     }
     this.#allocate();
   }
