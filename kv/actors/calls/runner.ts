@@ -23,6 +23,7 @@ export class Runner {
   /** The id of the message or of the parked timer that is running. */
   messageId: string | null = null;
   readonly #at: Scheduler;
+  readonly #host: LocalProcess;
   readonly #record: ActorRecord;
   /** Ends the invocation that is waiting. */
   #interrupt: ((outcome: Outcome) => void) | null = null;
@@ -34,6 +35,7 @@ export class Runner {
     this.#at = innerOf(self).scheduler;
     this.self = self;
     this.instance = instance;
+    this.#host = host;
     this.#record = record;
     self.onEnd = () => (host.alive ? this.#interrupt?.(this.interrupted()) : instance.abandon());
   }
@@ -104,6 +106,8 @@ export class Runner {
   invoke<T>(invocation: Invocation, finish: Finish<T>): T | Promise<T> {
     const { instance } = this;
     const { method } = invocation;
+    // A commit or a read that was in flight can continue its work after the host has ended and lost its permits.
+    if (!this.#host.alive) return new Promise(() => undefined);
     if (!this.self.alive) return finish(this.interrupted());
     const refusal = method === OPEN ? null : this.refusalOf(method);
     if (refusal !== null) return finish(refusal);
