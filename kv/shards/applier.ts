@@ -56,6 +56,8 @@ export class Applier {
   #end = 0;
   /** The rows of the commits before this entry are to be applied. */
   #until = 0;
+  /** The rows of the commits before this entry are written even if they have changed again. */
+  #overwriteUntil = 0;
   #isRunning = false;
   #waiting: (() => void)[] = [];
 
@@ -95,6 +97,17 @@ export class Applier {
     for (const end = this.#end; this.#log.header.from < end;) await this.#applyUntil(end);
   }
 
+  /**
+   * Like `applyAll`, but no register then has a value from before these commits. `applyAll` alone would leave one:
+   *
+   * 1. A commit erases an actor, whose head is in a register.
+   * 2. A later commit changes the head again, so the row moves on to that entry and is not written.
+   */
+  overwriteAll(): Promise<void> {
+    this.#overwriteUntil = this.#end;
+    return this.applyAll();
+  }
+
   #applyUntil(entry: number): Promise<void> {
     this.#until = Math.max(this.#until, entry);
     const written = new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -123,15 +136,20 @@ export class Applier {
   #nextBatch(): Write[] {
     const commits = this.#commits;
     const batch: Write[] = [];
+    const chosen = new Set<UnappliedRow>();
     let bytes = 0;
     for (const commit of commits) {
       const { entry } = commit;
       if (entry >= this.#until || batch.length === ROWS_PER_BATCH || bytes > BYTES_PER_BATCH) break;
-      commit.rows = commit.rows.filter((row) => row.entry === entry && row.committed !== undefined);
+      const isDue = (row: UnappliedRow): boolean =>
+        row.entry === entry || (entry < this.#overwriteUntil && row.written < entry);
+      commit.rows = commit.rows.filter((row) => row.committed !== undefined && isDue(row));
       for (const row of commit.rows.slice(0, ROWS_PER_BATCH - batch.length)) {
+        if (chosen.has(row)) continue;
+        if (row.entry !== entry) chosen.add(row);
         const value = row.committed as string | null;
         row.isNew = false;
-        batch.push({ row, entry, value, version: this.#stored.versionOf(row.key) });
+        batch.push({ row, entry: row.entry, value, version: this.#stored.versionOf(row.key) });
         if ((bytes += value?.length ?? 0) > BYTES_PER_BATCH) break;
       }
     }
@@ -146,6 +164,7 @@ export class Applier {
       value === null && version === 0
         ? (await store.persist(() => stored.read(row.key))).bytes === null
         : (await store.persist(() => stored.swap(row.key, version, stamp, value))).isWritten;
+    if (isApplied) row.written = entry;
     if (isApplied && row.entry === entry) this.#host.onApplied(row);
   }
 }

@@ -144,7 +144,8 @@ export class OwnedRows implements RowSource, ApplierHost {
 
   /** Applies all changes so far, and removes them from the log. */
   async clear(): Promise<void> {
-    await this.whenApplied();
+    await this.whenDurable();
+    await this.#applier.overwriteAll();
     await this.#log.clear();
     await this.whenDurable();
   }

@@ -9,6 +9,8 @@ export interface UnappliedRow {
   committed: string | null | undefined;
   /** The first entry of the commit that has `committed`. */
   entry: number;
+  /** The `entry` of the latest value that this owner has written to the register, or -1. */
+  written: number;
   /** The group that has `value`. */
   group: number;
   /** The register is known not to exist, so a deletion needs no write. */
@@ -31,7 +33,7 @@ export class UnappliedRows {
   }
 
   add(key: string, isNew: boolean): UnappliedRow {
-    const row: UnappliedRow = { key, value: null, committed: undefined, entry: 0, group: 0, isNew };
+    const row: UnappliedRow = { key, value: null, committed: undefined, entry: 0, written: -1, group: 0, isNew };
     this.#rows.set(key, row);
     if (this.#order !== null && this.#order.added.push(key) > UNUSED_MAX) this.#order = null;
     return row;

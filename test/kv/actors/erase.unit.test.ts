@@ -102,6 +102,23 @@ test('an erasure removes every value from the rows and from the logs of busy hos
     });
   }));
 
+test('an erasure overwrites the head of an actor that is changed again before it is applied', () =>
+  onOneNode(Customer, {}, async (customers, { registers }) => {
+    await customers.get('a').register(SECRET, 0);
+    // An idle host applies its log.
+    await sleep(12_000);
+    const swap = registers.swap.bind(registers);
+    // The first write of the head has a conflict, as it does after a takeover.
+    registers.swap = async (key, version, ...rest) => {
+      if (!key.includes('$row') || !key.endsWith('aa')) return swap(key, version, ...rest);
+      registers.swap = swap;
+      await customers.get('a').touch();
+      return swap(key, 0, ...rest);
+    };
+    await customers.erase('a');
+    assert.deepEqual([registers.swap === swap, await countRegistersWithSecret()], [true, 0]);
+  }));
+
 test('nothing of an erased actor is left after ten minutes', () =>
   simulateActors(Customer, { nodes: 1, actors: OPTIONS }, async ({ cluster, subjects }) => {
     const [n1] = cluster.nodes;
