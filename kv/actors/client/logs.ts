@@ -4,6 +4,7 @@ import { sleep, type Scheduler } from '../../../runtime/internal.ts';
 import { listGroups, rangeOf, selectorOf } from '../../backends/registers.ts';
 import { closedGate } from '../../calls/output-gate.ts';
 import { registersAt } from '../../coordination/registers.ts';
+import { ignoreStoreError } from '../../coordination/retry.ts';
 import { decodeKey } from '../../key.ts';
 import { MAILBOXES } from '../../shards/mailboxes.ts';
 import { MAPS } from '../../shards/shard-map.ts';
@@ -78,7 +79,10 @@ async function flushType(at: Scheduler, type: string, mustClear: boolean): Promi
       if (at.env.now() > untilMs) throw actorError('actor_host_silent', 'unknown', { type, node: holder.host.node });
       if (members.isConnected(holder.host)) {
         if ((await link.ask(holder.host, 'flush', [log, mustClear], 0, ANSWER_MS)) === true) return;
-      } else if (!(await members.isAlive(holder.host))) await withShards(at, type, [], () => Promise.resolve());
+      } else if (!(await members.isAlive(holder.host))) {
+        // The recovery fails with `lock_lost` or `aborted` if this node loses its lease, and is then tried again.
+        await withShards(at, type, [], () => Promise.resolve()).catch(ignoreStoreError);
+      }
       members.refresh();
       await sleep(at.env, RETRY_MS);
     }
