@@ -1,11 +1,14 @@
-/** Finds the rows of the accounts that should have been deleted, or that disagree. It reads the store directly. */
+/** Finds the rows of an actor type that should have been deleted, or that disagree. It reads the store directly. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Grant } from '../../kv/actors/limits/exchange.ts';
 import { headIn, type Head } from '../../kv/actors/storage/head.ts';
 import {
   actorOfHead,
   EVENTS,
   HEADS,
   IDEMPOTENCY_KEYS,
+  lanePrefix,
+  LIMITER,
   PARKED,
   QUEUES,
   schedulePrefix,
@@ -14,7 +17,6 @@ import {
   storagePrefix,
   tagOf,
 } from '../../kv/actors/storage/row-keys.ts';
-import type { RowQueue } from '../../kv/actors/storage/row-queue.ts';
 import { SCHEDULES, ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
 import type { Registers } from '../../kv/backends/registers.ts';
 import { shardOfActor } from '../../kv/coordination/placement/choice.ts';
@@ -24,23 +26,29 @@ import type { CommittedRows } from '../../kv/shards/committed-rows.ts';
 import { Mailboxes } from '../../kv/shards/mailboxes.ts';
 import type { OwnedRows } from '../../kv/shards/owned-rows.ts';
 import { scanRows } from '../../kv/shards/pages.ts';
+import { textToTerm } from '../../runtime/internal.ts';
 import { ACCOUNT_TYPE } from './account.ts';
 
 export interface Leftovers {
-  /** The unfinished messages, the rows that no head accounts for, and the summaries that differ from their rows. */
+  /** The unfinished messages, the permits, the rows that no head accounts for, and the summaries that differ from their rows. */
   readonly garbage: readonly string[];
-  /** Also every row of an actor. Only the rows of the shards stay. */
+  /** Also every row of an actor. Only the rows of the shards and of the limiter stay. */
   readonly all: readonly string[];
 }
 
 /** The listings are not a snapshot, so a busy account may seem to have garbage. Rejects with a `StoreError`. */
-export async function findLeftovers(registers: Registers, committed: CommittedRows): Promise<Leftovers> {
-  const shards = await new Mailboxes(registers, ACCOUNT_TYPE).shardsWithEntries();
+export async function findLeftovers(
+  registers: Registers,
+  committed: CommittedRows,
+  type: string = ACCOUNT_TYPE,
+): Promise<Leftovers> {
+  const shards = await new Mailboxes(registers, type).shardsWithEntries();
   const mail = shards.map((shard) => `the mailbox of shard ${shard} has an entry`);
   const rows = new Map<string, string>();
   for await (const [key, value] of scanRows((query) => committed.page(null, query), ALL_KEYS)) rows.set(key, value);
   const garbage = [...mail, ...checkRows(rows)];
-  return { garbage, all: [...garbage, ...[...rows.keys()].filter((key) => !key.startsWith(SHARDS)).map(describeRow)] };
+  const others = [...rows.keys()].filter((key) => !key.startsWith(SHARDS) && !key.startsWith(LIMITER));
+  return { garbage, all: [...garbage, ...others.map(describeRow)] };
 }
 
 /** Describes the garbage among all rows of a type. */
@@ -49,19 +57,27 @@ export function checkRows(rows: ReadonlyMap<string, string>): string[] {
   for (const key of audit.take(HEADS)) audit.checkActor(actorOfHead(key), headIn(rows.get(key) as string) as Head);
   for (const key of audit.take(SHARDS)) audit.checkShard(numberAt(key, SHARDS.length), rows.get(key));
   for (const shard of [...audit.shards.keys()]) audit.checkShard(shard, undefined);
+  audit.checkLimiter();
   return [...audit.found, ...[...audit.rest].map(describeRow)];
 }
 
 const describeRow = (key: string): string => `the row ${JSON.stringify(key)} is left`;
 
+/** What the heads say about a shard: its counts, and by lane the times in each of its schedules. */
+interface Sums {
+  readonly counts: Counts;
+  readonly times: Map<string, number[][]>;
+}
+
 class Audit {
   readonly found: string[] = [];
   /** The keys that nothing has accounted for yet. */
   readonly rest: Set<string>;
-  /** What the heads say about each shard: its counts, and the times in each of its schedules. */
-  readonly shards = new Map<number, { readonly counts: Counts; readonly times: number[][] }>();
+  readonly shards = new Map<number, Sums>();
+  readonly #rows: ReadonlyMap<string, string>;
 
   constructor(rows: ReadonlyMap<string, string>) {
+    this.#rows = rows;
     this.rest = new Set(rows.keys());
   }
 
@@ -86,8 +102,12 @@ class Audit {
     for (const [i, count] of counts.entries()) (sums.counts[i] as number) += count;
     for (const [schedule, dueMs] of scheduled.entries()) {
       if (dueMs === null) continue;
-      sums.times[schedule]?.push(dueMs);
-      if (!this.rest.delete(schedulePrefix(schedule, shard) + sortable(dueMs) + tag))
+      const [inboxLane = '', tasksLane = ''] = notes.lanes ?? [];
+      const lane = schedule === SCHEDULES.inbox ? inboxLane : schedule === SCHEDULES.tasks ? tasksLane : '';
+      const times = sums.times.get(lane) ?? Object.values(SCHEDULES).map(() => []);
+      sums.times.set(lane, times);
+      times[schedule]?.push(dueMs);
+      if (!this.rest.delete(schedulePrefix(schedule, shard, lane) + sortable(dueMs) + tag))
         this.found.push(`${key} is missing from schedule ${schedule}`);
     }
   }
@@ -95,20 +115,35 @@ class Audit {
   checkShard(shard: number, row: string | undefined): void {
     const record = new ShardRecord({} as OwnedRows, shard, row);
     const { counts, taken } = record;
-    const schedules = Object.values(SCHEDULES).map((schedule) => record.find(schedule, '') as RowQueue);
+    for (const key of record.hadLanes ? this.take(lanePrefix(shard)) : [])
+      record.addLane(this.#rows.get(key) as string);
     const sums = this.#sumsOf(shard);
     this.shards.delete(shard);
     this.#compare(`the counts of shard ${shard}`, counts, sums.counts);
     this.#compare(`the taken entries of shard ${shard}`, [...taken], []);
-    for (const [i, { count, dueMs }] of schedules.entries()) {
-      const times = sums.times[i] as number[];
-      this.#compare(`the size of schedule ${i} of shard ${shard}`, count, times.length);
-      if (dueMs > Math.min(...times)) this.found.push(`schedule ${i} of shard ${shard} begins after its first row`);
+    for (const lane of new Set([...record.lanes, ...sums.times.keys()])) {
+      const place = lane === '' ? `shard ${shard}` : `lane ${lane} of shard ${shard}`;
+      if (lane !== '' && !sums.times.has(lane)) this.found.push(`the empty ${place} is left`);
+      for (const i of lane === '' ? Object.values(SCHEDULES) : [SCHEDULES.inbox, SCHEDULES.tasks]) {
+        const { count = 0, dueMs = Infinity } = record.find(i, lane) ?? {};
+        const times = sums.times.get(lane)?.[i] ?? [];
+        this.#compare(`the size of schedule ${i} of ${place}`, count, times.length);
+        if (dueMs > Math.min(...times)) this.found.push(`schedule ${i} of ${place} begins after its first row`);
+      }
     }
   }
 
-  #sumsOf(shard: number): { readonly counts: Counts; readonly times: number[][] } {
-    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: Object.values(SCHEDULES).map(() => []) };
+  /** The rows of the type and of its clients stay. The row of a group must go when its starts no longer count. */
+  checkLimiter(): void {
+    this.take(`${LIMITER}t`);
+    for (const key of this.take(`${LIMITER}c`)) {
+      const held = (textToTerm(this.#rows.get(key) as string) as unknown[]).at(-1) as Grant[];
+      if (held.length > 0) this.found.push(`the client ${JSON.stringify(key)} holds a permit: ${JSON.stringify(held)}`);
+    }
+  }
+
+  #sumsOf(shard: number): Sums {
+    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: new Map() };
     this.shards.set(shard, sums);
     return sums;
   }
