@@ -6,6 +6,8 @@ function control(name: string, rule: string, scenario: string, ...patches: Patch
   return { name, rule, scenario: `cluster/${scenario}`, replacements };
 }
 
+export { control as actorControl };
+
 type Patch = readonly [file: string, from: string, to: string];
 
 const MAIL = 'transfers/mail';

@@ -19,6 +19,8 @@ const LOST_STATE = /a state was lost|is stale|yielded an older state/;
 const LOST_MESSAGE = /has only a debit|has no entry/;
 const BOOKED_TWICE = /the credit of \w+ was booked twice/;
 const OVERTAKEN = /has overtaken/;
+const OVER_LIMIT = /more runs at once than|more starts than/;
+const NOT_ERASED = /after it was erased|a register holds a value of the erased job/;
 const LOST_ROWS = /a commit was lost|wrong rows|a wrong read/;
 
 export const CATCHES: Readonly<Record<string, Catch>> = {
@@ -93,6 +95,21 @@ export const CATCHES: Readonly<Record<string, Catch>> = {
   'transaction-overtaken': by(11, OVERTAKEN),
   'entries-by-first': by(11, OVERTAKEN),
   'counts-drift': by(1, /the counts of shard/),
+
+  'grants-before-commit': by(5, OVER_LIMIT),
+  'limiter-starts-empty': by(1, OVER_LIMIT),
+  'departed-starts-uncounted': by(1, /more starts than/),
+  'permits-freed-on-disconnect': by(1, /more runs at once than/),
+  'departed-permits-kept': by(1, /holds a permit|operations did not finish: result/),
+  'throttling-uses-attempt': by(1, /has used attempts without failing/),
+  'cancel-without-abort': by(1, /still runs after it was canceled/),
+  'ended-task-saves': by(1, /operations did not finish: result|the number of rows 't'/),
+  'ended-task-emits': by(1, /stored an event after its signal had aborted/),
+  'cancels-running-message': by(1, /still runs after it was canceled|although it was canceled/),
+  'progress-not-stored': by(6, /does not have each event once/),
+  'erases-without-flush': by(3, NOT_ERASED),
+  'erasure-leaves-logs': by(1, /a register holds a value of the erased job/),
+  'erases-without-drain': by(1, NOT_ERASED),
 
   'log-epoch-unchecked': by(70, LOST_ROWS),
   'log-unsealed': by(3, LOST_ROWS),

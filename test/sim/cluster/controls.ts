@@ -6,6 +6,7 @@ import { POSTGRES_CONTROLS } from '../postgres/controls.ts';
 import { REDIS_CONTROLS } from '../redis/controls.ts';
 import { SHARD_CONTROLS } from '../shards/controls.ts';
 import { ACTOR_CONTROLS } from './actor-controls.ts';
+import { JOB_CONTROLS } from './job-controls.ts';
 import { LOCK_CONTROLS } from './lock-controls.ts';
 import type { ModuleReplacement } from './system.ts';
 
@@ -176,6 +177,7 @@ export const CLUSTER_CONTROLS: readonly ClusterControl[] = [
   ]),
   ...LOCK_CONTROLS,
   ...ACTOR_CONTROLS,
+  ...JOB_CONTROLS,
   ...SHARD_CONTROLS,
   ...POSTGRES_CONTROLS,
   ...REDIS_CONTROLS,

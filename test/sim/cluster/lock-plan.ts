@@ -14,6 +14,8 @@ export interface LockSpec {
   readonly hasRoles?: true;
   /** The registers fail in every way that their interface allows (unreliable-registers.ts). Requires `isSmall`. */
   readonly isBackendUnreliable?: true;
+  /** With small limits, a new voter indexes one key per timer. If its timers are late, listings wait for minutes. */
+  readonly hasPunctualTimers?: true;
 }
 
 export interface LockParameters {
@@ -95,7 +97,7 @@ export function drawLockParameters(
     leasesMs: Array.from({ length: machines }, () => commonMs ?? drawLease()),
     keepsLeases: random.chance(spec.isBackendUnreliable ? 0.8 : 0.3),
     slowest: random.below(machines),
-    hasLateTimers: random.chance(0.4),
+    hasLateTimers: random.chance(0.4) && spec.hasPunctualTimers !== true,
     steals: random.pick([0, 0, 0, 0.1]),
     fenced: random.pick([0, 0, 0.3]),
     backendFaults: spec.isBackendUnreliable ? random.pick([0.03, 0.1, 0.3, ...(spec.hasRoles ? [0] : [])]) : 0,

@@ -2,6 +2,7 @@
 import type { Random } from '../../../kv/tools/testing/random.ts';
 import type { PostgresParameters } from '../postgres/database.ts';
 import { describeActors, drawActorParameters, type ActorParameters } from './actor-plan.ts';
+import { describeJobs, drawJobParameters, type JobParameters, type JobSpec } from './job-plan.ts';
 import { drawLockParameters, describeLocks, type LockParameters, type LockSpec } from './lock-plan.ts';
 import type { Action } from '../../transfers/orders.ts';
 import type { MailFaults } from './mail-faults.ts';
@@ -50,6 +51,8 @@ export interface Parameters {
   readonly actors: ActorParameters | null;
   /** Null if the nodes host no bank accounts. */
   readonly transfers: TransferParameters | null;
+  /** Null if the nodes host no workers with limits. */
+  readonly jobs: JobParameters | null;
 }
 
 /** The faults and operator requests that faults.ts can inject. */
@@ -99,6 +102,8 @@ export interface Spec {
   readonly actors?: Partial<ActorParameters>;
   /** Like `actorCalls`, for the orders of the transfer workload. Requires `isSmall`. */
   readonly transferOrders?: readonly [least: number, most: number];
+  /** Like `actorCalls`, for the job workload. Requires `isSmall`. */
+  readonly jobs?: JobSpec;
   /** The faults of mail-faults.ts, of which a run has one entry. */
   readonly mailFaults?: readonly MailFaults[];
   /** Limits the orders to these actions. */
@@ -159,6 +164,7 @@ export function drawParameters(random: Random, spec: Spec): Parameters {
         : { faults: random.pick(spec.postgresFaults), isPooled: random.chance(0.5) },
     actors: spec.actorCalls === undefined ? null : { ...drawActorParameters(random, spec.actorCalls), ...spec.actors },
     transfers: spec.transferOrders === undefined ? null : drawTransferParameters(random, spec.transferOrders, spec),
+    jobs: spec.jobs === undefined ? null : drawJobParameters(random, spec.jobs, spec.mailFaults),
   };
 }
 
@@ -175,6 +181,7 @@ export function describeParameters(p: Parameters): string {
     (p.locks === null ? '' : `; ${describeLocks(p.locks)}`) +
     (p.actors === null ? '' : `; ${describeActors(p.actors)}`) +
     (p.transfers === null ? '' : `; ${describeTransfers(p.transfers)}`) +
+    (p.jobs === null ? '' : `; ${describeJobs(p.jobs)}`) +
     (p.postgres === null ? '' : `; Postgres faults ${p.postgres.faults}${p.postgres.isPooled ? ', pooled' : ''}`)
   );
 }

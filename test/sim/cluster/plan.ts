@@ -5,6 +5,7 @@
 import { Random } from '../../../kv/tools/testing/random.ts';
 import type { Knobs } from '../scenario.ts';
 import { drawCalls, type PlannedCall } from './actor-plan.ts';
+import { drawWork, type PlannedWork } from './job-plan.ts';
 import { drawRequest, type PlannedRequest } from './lock-plan.ts';
 import { drawParameters, type FaultKind, type Parameters, type Spec } from './parameters.ts';
 import { drawOrders, type PlannedOrder } from './transfer-plan.ts';
@@ -60,6 +61,8 @@ export interface Plan {
   /** The calls of durable actors. */
   readonly calls: readonly PlannedCall[];
   readonly orders: readonly PlannedOrder[];
+  /** The jobs and the erasures. */
+  readonly work: readonly PlannedWork[];
 }
 
 export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
@@ -91,10 +94,11 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
     requests: requests.filter(({ id }) => knobs[`request${id}`] !== 0),
     calls: drawCalls(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`call${id}`] !== 0),
     orders: drawOrders(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`order${id}`] !== 0),
+    work: drawWork(random, { ...parameters, busyMs }).filter(({ id }) => knobs[`job${id}`] !== 0),
   };
 }
 
-/** Returns one setting for each planned operation, fault, request, call and order, so that shrinking can remove it. */
+/** Returns one setting for each planned operation, fault, request, call, order and job, so that shrinking can remove it. */
 export function knobsOf(plan: Plan): Knobs {
   const knobs: Record<string, number> = {};
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;
@@ -102,6 +106,7 @@ export function knobsOf(plan: Plan): Knobs {
   for (const { id } of plan.requests) knobs[`request${id}`] = 1;
   for (const { id } of plan.calls) knobs[`call${id}`] = 1;
   for (const { id } of plan.orders) knobs[`order${id}`] = 1;
+  for (const { id } of plan.work) knobs[`job${id}`] = 1;
   return knobs;
 }
 

@@ -13,6 +13,7 @@ import { Checks, type Reset } from './checks.ts';
 import { Faults } from './faults.ts';
 import { Forger } from './forger.ts';
 import { HardStates } from './hard-states.ts';
+import { JobWorkload } from './job-workload.ts';
 import { Ledger } from './ledger.ts';
 import { LockWorkload, type Await } from './lock-workload.ts';
 import { ListWatchWorkload } from './list-watch-workload.ts';
@@ -41,7 +42,7 @@ class Run {
   readonly faults: Faults;
   readonly forger: Forger;
   readonly locks: LockWorkload | null;
-  readonly actors: ActorWorkload | TransferWorkload | null;
+  readonly actors: ActorWorkload | TransferWorkload | JobWorkload | null;
   readonly listsAndWatches: ListWatchWorkload | null;
   readonly #plan: Plan;
   #isStopping = false;
@@ -63,8 +64,9 @@ class Run {
       this.locks?.checks.onClockSet(site);
     });
     this.forger = new Forger(world);
-    const { locks, actors, transfers } = plan.parameters;
-    this.actors = transfers ? new TransferWorkload(world, transfers) : actors && new ActorWorkload(world, actors);
+    const { locks, actors, transfers, jobs } = plan.parameters;
+    if (jobs !== null) this.actors = new JobWorkload(world, jobs);
+    else this.actors = transfers ? new TransferWorkload(world, transfers) : actors && new ActorWorkload(world, actors);
     this.locks =
       locks === null || this.actors !== null
         ? null

@@ -2,6 +2,7 @@
 import type { Scenario } from '../scenario.ts';
 import { replacementsOf } from './controls.ts';
 import { SMALL_LIMITS } from './small-limits.ts';
+import { LIMITS } from './job-plan.ts';
 import { drawSleep, drawSplit, drawTakeover, VOTERS } from './lock-takeovers.ts';
 import { drawLoss } from './one-loss.ts';
 import type { Spec } from './parameters.ts';
@@ -122,6 +123,23 @@ const TRANSFERS: Spec = {
   isSmall: true,
   transferOrders: [30, 90],
   locks: { requests: [0, 0], leasesMs: [500, 1000, 2000] },
+};
+
+const JOBS: Spec = {
+  isLong: true,
+  isSmall: true,
+  jobs: { count: [30, 70], cancels: 0.2, erasures: 0.25 },
+  locks: { requests: [0, 0], leasesMs: [500, 1000, 2000], hasPunctualTimers: true },
+};
+
+/** One voter keeps these runs short, so that they can have many hosts that end at a bad moment. */
+const JOBS_ON_ONE_VOTER: Spec = {
+  ...ON_UNRELIABLE_REGISTERS,
+  ...JOBS,
+  sizes: [1],
+  surplus: [1, 2],
+  busyMs: [1500, 2500],
+  faultMsMax: 1500,
 };
 
 const scenario = createClusterScenario;
@@ -495,6 +513,62 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('transfers/postgres', 'accounts in Postgres mode, while connections and nodes fail', {
     ...ON_POSTGRES,
     ...TRANSFERS,
+    surplus: [0, 1],
+    faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
+  }),
+  scenario('jobs/faults', 'jobs are throttled, canceled and erased while nodes are partitioned, pause and restart', {
+    ...FAULTY_LOCKS,
+    ...JOBS,
+    sizes: [3],
+    faults: { ...FAULTY_LOCKS.faults, sleep: [0, 0], blackout: [0, 1] },
+  }),
+  scenario('jobs/takeovers', 'a host of jobs fails for longer than its lease', {
+    ...ONLY_LOCKS,
+    ...JOBS,
+    sizes: [VOTERS],
+    replaceAfterMs: [20_000],
+    plot: (random, parameters) => random.pick([drawTakeover, drawSleep])(random, parameters),
+  }),
+  scenario('jobs/splits', 'a host of jobs loses its connections to the other hosts, and keeps its lease', {
+    ...JOBS_ON_ONE_VOTER,
+    surplus: [2, 2],
+    jobs: { count: [50, 70], limits: LIMITS.concurrency, cancels: 0, erasures: 0 },
+    faults: { link: [1, 3], break: [2, 8], stop: [0, 1] },
+  }),
+  scenario('jobs/backend', 'jobs on unreliable registers, while their hosts crash, pause and restart', {
+    ...JOBS_ON_ONE_VOTER,
+    locks: { requests: [0, 0], leasesMs: [500, 1000], isBackendUnreliable: true, hasPunctualTimers: true },
+    faults: { crash: [0, 1], stop: [0, 1], kill: [0, 1], freeze: [0, 2], skew: [0, 2] },
+  }),
+  scenario('jobs/limits', 'the limiter and its clients are killed, stop and pause, and their requests are lost', {
+    ...JOBS_ON_ONE_VOTER,
+    jobs: { count: [35, 50], cancels: 0, erasures: 0, lostPermits: [0, 0.1, 0.3] },
+    mailFaults: [0, 0.01, 0.02].map((kills) => ({ lostMail: 0, kills })),
+    faults: { crash: [0, 1], stop: [0, 2], freeze: [0, 2], skew: [0, 2] },
+  }),
+  scenario('jobs/kills', 'the host of the limiter is killed while it commits, and the rate is always used up', {
+    ...JOBS_ON_ONE_VOTER,
+    surplus: [1, 1],
+    busyMs: [1500, 1500],
+    saveMs: [[0.05, 1]],
+    jobs: { count: [20, 25], limits: [{ rate: { limit: 8, perMs: 2000 } }], cancels: 0, erasures: 0 },
+    mailFaults: [{ lostMail: 0, kills: 0.04 }],
+  }),
+  scenario('jobs/cancels', 'messages and tasks are followed and canceled while their hosts are killed', {
+    ...JOBS_ON_ONE_VOTER,
+    jobs: { count: [25, 35], limits: LIMITS.all, cancels: 0.4, erasures: 0 },
+    mailFaults: [0, 0.5].flatMap((lostMail) => [0.005, 0.02].map((kills) => ({ lostMail, kills }))),
+    faults: { stop: [0, 1], freeze: [0, 1] },
+  }),
+  scenario('jobs/erasures', 'actors are erased while their messages are in outboxes and mailboxes', {
+    ...JOBS_ON_ONE_VOTER,
+    jobs: { count: [25, 40], cancels: 0.1, erasures: 0.7, slowMail: 0.5 },
+    mailFaults: [0.3, 0.95].flatMap((lostMail) => [0, 0.02].map((kills) => ({ lostMail, kills }))),
+    faults: { crash: [0, 1], stop: [0, 1], freeze: [0, 1] },
+  }),
+  scenario('jobs/postgres', 'jobs in Postgres mode, while connections and nodes fail', {
+    ...ON_POSTGRES,
+    ...JOBS,
     surplus: [0, 1],
     faults: { ...ON_POSTGRES.faults, skew: [0, 0], blackout: [0, 1] },
   }),

@@ -74,6 +74,12 @@ export const SMALL_LIMITS: readonly ModuleReplacement[] = [
     'wrapThreadRegisters',
     'new ThreadRegisters(at, LOCK_BUCKET, () => noServiceError(at))',
   ),
+  // A run can tell whether a host has ended, and whether its lease is still valid.
+  {
+    module: 'kv/actors/hosting/host',
+    from: 'this.hold = hold;',
+    to: 'this.hold = hold; this.at.env.onHostJoined?.(this);',
+  },
   // A run can use the simulated database of ../postgres/database.ts.
   {
     module: 'kv/node/instances/service',
