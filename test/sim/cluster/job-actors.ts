@@ -114,8 +114,12 @@ function defineWorker(
       const run = observer.onStart(job, this.attempt, signal);
       for (let step = (this.progress?.step ?? 0) + 1; step <= steps; step++) {
         await sleepOn(life, ms);
-        this.emit({ id, step, secret, isLate: signal.aborted });
-        const saved = this.saveProgress({ step, secret });
+        let saved: Promise<void>;
+        try {
+          this.emit({ id, step, secret, isLate: signal.aborted });
+        } finally {
+          saved = this.saveProgress({ step, secret });
+        }
         if (step % 2 === 0) await saved;
         if (step < steps && step % 3 === 0 && run.mustFail()) return finish(job, { ...run, mustFail: () => true });
       }

@@ -195,7 +195,7 @@ export class JobWorkload {
     return { ...run, end };
   }
 
-  async #send({ workers, relays }: Instance, { job, sender, follower, cancel }: PlannedJob): Promise<void> {
+  async #send({ life, workers, relays }: Instance, { job, sender, follower, cancel }: PlannedJob): Promise<void> {
     const [history, options] = [this.#history, sendOptionsOf(job)];
     const record = history.onSend(job);
     const send = async (): Promise<SentMessage | null> => {
@@ -208,7 +208,7 @@ export class JobWorkload {
         .then(() => null);
     };
     const message = await send().catch((error: StoreError) => {
-      if (error.outcome === 'not-applied') record.send = 'refused';
+      if (error.outcome === 'not-applied' && !life.isOver) record.send = 'refused';
       throw error;
     });
     [record.send, record.message] = ['acknowledged', message];
@@ -221,12 +221,12 @@ export class JobWorkload {
     else planCancel();
   }
 
-  async #follow({ workers }: Instance, record: JobRecord, message: SentMessage): Promise<void> {
+  async #follow({ life, workers }: Instance, record: JobRecord, message: SentMessage): Promise<void> {
     try {
       this.#history.onResult(record, await workers.result(message));
       this.counts.jobResults += 1;
     } catch (error) {
-      if (!this.#history.onResultRejected(record, error as StoreError)) throw error;
+      if (life.isOver || !this.#history.onResultRejected(record, error as StoreError)) throw error;
     }
   }
 
