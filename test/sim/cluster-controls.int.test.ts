@@ -12,9 +12,11 @@ import { SCENARIOS } from './scenarios.ts';
 
 /** So few seeds catch this control that it is run by hand: `npm run sim -- SCENARIO --off NAME --seeds 1000`. */
 const MANUAL = 'disputes-stand';
-/** The controls that also run outside of the soak tier: one of Paxos mode, and the numbered rules of Postgres mode. */
+/** One control each of Paxos mode, limits, cancellation and erasure. */
+const QUICK = ['votes-unsaved', 'limiter-starts-empty', 'cancel-without-abort', 'erasure-leaves-logs'];
+/** The controls that also run outside of the soak tier: `QUICK`, and the numbered rules of Postgres mode. */
 const isQuick = ({ name, rule }: ClusterControl): boolean =>
-  name === 'votes-unsaved' || (name.startsWith('postgres-') && /^\d/.test(rule));
+  QUICK.includes(name) || (name.startsWith('postgres-') && /^\d/.test(rule));
 
 describe('the negative controls of the cluster simulation', () => {
   it('patch text that occurs once in the library', () => {
