@@ -30,7 +30,10 @@ import { textToTerm } from '../../runtime/internal.ts';
 import { ACCOUNT_TYPE } from './account.ts';
 
 export interface Leftovers {
-  /** The unfinished messages, the permits, the rows that no head accounts for, and the summaries that differ from their rows. */
+  /**
+   * The unfinished messages, the permits, the rows that no head accounts for, and the summaries that differ from their
+   * rows.
+   */
   readonly garbage: readonly string[];
   /** Also every row of an actor. Only the rows of the shards and of the limiter stay. */
   readonly all: readonly string[];

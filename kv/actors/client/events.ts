@@ -105,8 +105,9 @@ async function* stream(
   for await (const { head: polled, recent } of feeds.watch(address.key, signal, EVENTS + tagOf(address.key))) {
     const isFresh = isFirst && recent.length === 0;
     isFirst = false;
-    for (const row of recent)
-      if (row.number - 1 === cursor?.[1] && row.before === cursor[0] && !signal.aborted) yield yielded(row);
+    const nextSent = (): EventRow | undefined => recent[(cursor?.[1] ?? NaN) + 1 - (recent[0]?.number ?? NaN)];
+    for (let row; (row = nextSent()) !== undefined && row.before === cursor?.[0] && !signal.aborted;)
+      yield yielded(row);
     const last = recent.at(-1);
     if (
       cursor !== null &&

@@ -16,17 +16,19 @@ import { EVENTS, headKey, HEADS } from '../storage/row-keys.ts';
 export const POLL_MS = 2000;
 const RETRY_MS = 100;
 
-/** A watcher that falls further behind than this reads the events from their rows. */
-const RECENT_MAX = 64;
+/**
+ * A feed drops half of the events that it was sent at this size. A watcher that has not taken them reads their rows.
+ */
 const RECENT_BYTES = 64 * 1024;
+const EVENT_BYTES = 128;
 
 /** The watchers of a row share this object, so they must not change it. */
 export interface Watched {
   readonly row: string | null;
   /** Null unless the row is a head. */
   readonly head: Head | null;
-  /** The latest events that the owner has sent since the row was read. There may be gaps. */
-  readonly recent: readonly EventRow[];
+  /** The latest events that the owner has sent since the row was read, without a gap. The array may grow. */
+  readonly recent: EventRow[];
 }
 
 /** One loop of reads for all watchers of an actor on a thread. */
@@ -35,6 +37,7 @@ interface Feed {
   /** The key of the row that it reads. A feed of events reads the head, and is sent the events in between. */
   readonly source: string;
   latest: Watched;
+  recentBytes: number;
   /** The reads that have begun, and the number of the last one that has succeeded. */
   reads: number;
   lastRead: number;
@@ -100,6 +103,7 @@ export class Feeds {
       shard,
       source: row.startsWith(EVENTS) ? headKey(key) : row,
       latest,
+      recentBytes: 0,
       reads: 0,
       lastRead: 0,
       owner: undefined,
@@ -147,16 +151,21 @@ export class Feeds {
   }
 }
 
-/** A pack may repeat events that were sent before. */
 function addEvents(feed: Feed | undefined, events: readonly EventRow[]): void {
   if (feed === undefined) return;
-  const recent = [
-    ...feed.latest.recent.filter(({ number }) => number < (events[0] as EventRow).number),
-    ...events,
-  ].slice(-RECENT_MAX);
-  let bytes = 0;
-  const dropped = recent.findLastIndex((one) => (bytes += one.event.length) > RECENT_BYTES && one !== events.at(-1));
-  feed.latest = { ...feed.latest, recent: recent.slice(dropped + 1) };
+  let { recent } = feed.latest;
+  for (const event of events) {
+    const next = (recent.at(-1)?.number ?? -1) + 1;
+    // A pack repeats events that were sent before.
+    if (event.number < next) continue;
+    if (event.number > next || feed.recentBytes > RECENT_BYTES) {
+      recent = event.number > next ? [] : recent.slice(Math.ceil(recent.length / 2));
+      feed.recentBytes = recent.reduce((sum, one) => sum + EVENT_BYTES + one.event.length, 0);
+    }
+    recent.push(event);
+    feed.recentBytes += EVENT_BYTES + event.event.length;
+  }
+  feed.latest = { row: feed.latest.row, head: feed.latest.head, recent };
   for (const listener of feed.listeners) listener();
 }
 

@@ -7,8 +7,11 @@ import type { Limits } from '../definition.ts';
 
 export type Amount = [permits: number, starts: number];
 
-/** `held` has the starts that are neither used nor returned. `returned` counts since the previous request. */
-export type Holding = readonly [group: string, held: Amount, wanted: Amount, returned: number];
+/**
+ * `held` has the starts that are neither used nor returned. `returned` counts since the previous request. No start has
+ * been used for `ageMs`.
+ */
+export type Holding = readonly [group: string, held: Amount, wanted: Amount, returned: number, ageMs: number];
 
 export type Grant = readonly [group: string, granted: Amount];
 

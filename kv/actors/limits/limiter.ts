@@ -11,7 +11,7 @@ import { scanRows } from '../../shards/pages.ts';
 import type { Limit, Limits } from '../definition.ts';
 import { LIMITER, tagOf } from '../storage/row-keys.ts';
 import type { Amount, Grant, Holding, PermitRequest } from './exchange.ts';
-import { RateWindow, type StoredWindow } from './window.ts';
+import { DRIFT, RateWindow, type StoredWindow } from './window.ts';
 
 export interface LimiterHost {
   readonly at: Scheduler;
@@ -150,15 +150,16 @@ export class Limiter {
   }
 
   #forgetAllBut(client: Client, groups: ReadonlySet<string>): void {
-    for (const group of client.shares.keys()) if (!groups.has(group)) this.#update(client, [group, [0, 0], [0, 0], 0]);
+    for (const group of client.shares.keys())
+      if (!groups.has(group)) this.#update(client, [group, [0, 0], [0, 0], 0, 0]);
   }
 
-  #update(client: Client, [name, [permits, starts], wanted, returned]: Holding): void {
+  #update(client: Client, [name, [permits, starts], wanted, returned, ageMs]: Holding): void {
     const share = this.#shareOf(client, name);
     const { group, held, offered } = share;
     const gone = held[1] - offered[1] - starts;
     this.#hold(share, permits + offered[0] - held[0], -gone);
-    for (const usage of [this.#type, group]) this.#count(usage, Math.max(0, gone - returned));
+    for (const usage of [this.#type, group]) this.#count(usage, Math.max(0, gone - returned), ageMs);
     share.wanted[0] = Math.max(0, wanted[0] - offered[0]);
     share.wanted[1] = Math.max(0, wanted[1] - offered[1]);
     // A share must not overtake those that wait for a slot of the same client.
@@ -177,9 +178,9 @@ export class Limiter {
     else client.holding.delete(share);
   }
 
-  #count(usage: Usage, starts: number): void {
+  #count(usage: Usage, starts: number, ageMs: number): void {
     const { count } = usage.window;
-    usage.window.add(starts, this.#nowMs, this.#limitOf(usage).rate);
+    usage.window.add(starts, this.#nowMs - ageMs / DRIFT, this.#limitOf(usage).rate);
     if (usage.window.count === count) return;
     if (usage !== this.#type) this.#changedGroups.add(usage as Group);
     if (usage.timer === null) this.#expire(usage);

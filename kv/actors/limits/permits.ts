@@ -23,6 +23,8 @@ export interface PermitUser {
 
 interface Share extends Record<'held' | 'wanted', Amount> {
   returned: number;
+  /** When it last used a start, or when it was created. */
+  usedMs: number;
 }
 
 const ANSWER_MS = 2000;
@@ -82,7 +84,7 @@ export class Permits {
 
   /** Replaces what is wanted for a group beyond what is held. It must not be called while `isBusy`. */
   want(group: string, wanted: Amount): void {
-    const share = this.#shares.get(group) ?? { held: [0, 0], wanted: [0, 0], returned: 0 };
+    const share = this.#shareOf(group);
     if (share.wanted[0] === wanted[0] && share.wanted[1] === wanted[1]) return;
     this.#shares.set(group, Object.assign(share, { wanted }));
     this.#changed.add(group);
@@ -93,6 +95,7 @@ export class Permits {
     const share = this.#shares.get(group) as Share;
     share.held = [share.held[0] - permits, share.held[1] - starts];
     share.returned += unused;
+    if (starts > unused) share.usedMs = this.#host.at.env.now();
     this.#changed.add(group);
     this.#user.flushSoon();
   }
@@ -125,12 +128,16 @@ export class Permits {
     void router.link.ask(to, 'permits', request, 0, ANSWER_MS).then((grants) => this.#onAnswer(grants));
   }
 
+  #shareOf(group: string): Share {
+    return this.#shares.get(group) ?? { held: [0, 0], wanted: [0, 0], returned: 0, usedMs: this.#host.at.env.now() };
+  }
+
   #report(group: string): Holding {
     const share = this.#shares.get(group) as Share;
-    const { held, wanted, returned } = share;
+    const { held, wanted, returned, usedMs } = share;
     share.returned = 0;
     if (held[0] + held[1] + wanted[0] === 0) this.#shares.delete(group);
-    return [group, held, wanted, returned];
+    return [group, held, wanted, returned, Math.floor(this.#host.at.env.now() - usedMs)];
   }
 
   #onAnswer(grants: readonly Grant[] | null): void {
@@ -143,11 +150,12 @@ export class Permits {
       return void at.timers.add(RETRY_MS, resume);
     }
     for (const [group, granted] of grants) {
-      const { held, wanted, returned } = this.#shares.get(group) ?? { held: [0, 0], wanted: [0, 0], returned: 0 };
+      const { held, wanted, returned, usedMs } = this.#shareOf(group);
       this.#shares.set(group, {
         held: [held[0] + granted[0], held[1] + granted[1]],
         wanted: [Math.max(0, wanted[0] - granted[0]), Math.max(0, wanted[1] - granted[1])],
         returned,
+        usedMs,
       });
       this.#user.onGranted(group, granted);
     }

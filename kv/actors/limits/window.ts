@@ -1,5 +1,5 @@
 /**
- * The starts that count against a rate. A start counts for `perMs` from the moment at which the limiter hears of it, so
+ * The starts that count against a rate. A start counts for `perMs` from the latest moment at which it can have been, so
  * no delay and no clock of another instance can put too many into one window (PROTOCOL.md, 11.24).
  */
 import type { ActorRate } from '../options.ts';
@@ -7,9 +7,9 @@ import type { ActorRate } from '../options.ts';
 export type StoredWindow = [untilMs: number, count: number][];
 
 /** Starts that are close in time share an entry, so a window has about this many. */
-const ENTRIES = 64;
+const ENTRIES = 128;
 /** Clocks may differ in their speed by this factor. */
-const DRIFT = 1.01;
+export const DRIFT = 1.01;
 
 export class RateWindow {
   count = 0;
@@ -23,9 +23,9 @@ export class RateWindow {
     for (const [, count] of entries) this.count += count;
   }
 
-  add(count: number, nowMs: number, rate: ActorRate | undefined): void {
+  add(count: number, usedMs: number, rate: ActorRate | undefined): void {
     if (rate === undefined || count === 0) return;
-    const [last, untilMs] = [this.entries.at(-1), nowMs + DRIFT * rate.perMs];
+    const [last, untilMs] = [this.entries.at(-1), usedMs + DRIFT * rate.perMs];
     if (last !== undefined && last[0] >= untilMs) last[1] += count;
     else this.entries.push([untilMs + rate.perMs / ENTRIES, count]);
     this.count += count;

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors, type Actors } from '../../../kv/index.ts';
+import { pause } from '../../../kv/waiting.ts';
+import { currentEnv } from '../../../runtime/internal.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { hasReason } from '../../kit/log.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
@@ -30,7 +32,7 @@ class Worker extends Actor {
     const { signal } = this;
     this.mark();
     count(group(this.key), 1);
-    await new Promise((resolve) => (signal.addEventListener('abort', resolve), void sleep(ms).then(resolve)));
+    await pause(currentEnv(), ms, signal);
     count(group(this.key), -1);
   }
 

@@ -98,7 +98,9 @@ export function drawPlan(seed: number, spec: Spec, knobs: Knobs): Plan {
   };
 }
 
-/** Returns one setting for each planned operation, fault, request, call, order and job, so that shrinking can remove it. */
+/**
+ * Returns one setting for each planned operation, fault, request, call, order and job, so that shrinking can remove it.
+ */
 export function knobsOf(plan: Plan): Knobs {
   const knobs: Record<string, number> = {};
   for (const [i] of plan.operations.entries()) knobs[`op${i + 1}`] = 1;
