@@ -80,6 +80,7 @@ export class Dispatcher implements PermitUser {
     this.#lanes.set(name, lane);
     lane.shards.add(shard);
     this.#wake(lane);
+    if (this.#asking.has(lane)) this.flushSoon();
   }
 
   /** Looks at all lanes again. It must be called when shards may start work again, and makes up for a clock's jumps. */
@@ -103,8 +104,9 @@ export class Dispatcher implements PermitUser {
   }
 
   onGranted(group: string, [permits, starts]: Amount): void {
-    const lane = this.#lanes.get(limitedLaneOf(group));
     this.#store.reschedule();
+    const lane = this.#lanes.get(limitedLaneOf(group));
+    if (lane !== undefined) this.#wake(lane);
     for (const due of lane === undefined || !this.#host.isMember ? [] : this.#search(lane)) {
       const [wanted, depth] = due[2];
       const count = Math.min(wanted, permits);
@@ -119,7 +121,6 @@ export class Dispatcher implements PermitUser {
       if (permits === 0) break;
     }
     if (starts > 0) this.permits.giveBack(group, [permits, starts], starts);
-    if (lane !== undefined) this.#wake(lane);
   }
 
   stop(): void {
@@ -188,7 +189,8 @@ export class Dispatcher implements PermitUser {
     for (const { atMs, value, group } of queue.loaded) {
       if (atMs > nowMs) return atMs;
       const key = textOfBytes(value);
-      const isFree = group <= this.#store.rows.durable && !this.#claimed.has(key);
+      // A permit takes a commit too, so the two overlap. The work itself waits until it is durable.
+      const isFree = (group <= this.#store.rows.durable || this.#asking.has(lane)) && !this.#claimed.has(key);
       const demand = isFree ? (this.#work.demandOf?.(key) ?? ONE) : null;
       if (demand === null || demand[0] === 0) lane.hasSkipped = true;
       else yield [shard, key, demand];

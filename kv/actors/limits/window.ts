@@ -8,6 +8,8 @@ export type StoredWindow = [untilMs: number, count: number][];
 
 /** Starts that are close in time share an entry, so a window has about this many. */
 const ENTRIES = 128;
+/** Starts leave at up to this multiple of the rate, so that a delay is not passed on from window to window. */
+const PACE = 1.5;
 /** Clocks may differ in their speed by this factor. */
 export const DRIFT = 1.01;
 
@@ -37,7 +39,7 @@ export class RateWindow {
    */
   expire(nowMs: number, rate: ActorRate | undefined): number {
     const { entries } = this;
-    const gapMs = rate === undefined ? 0 : rate.perMs / rate.limit;
+    const gapMs = rate === undefined ? 0 : rate.perMs / rate.limit / PACE;
     // An entry may stem from a longer window.
     const latestMs = rate === undefined ? nowMs : nowMs + (DRIFT + 1 / ENTRIES) * rate.perMs;
     for (const entry of entries) entry[0] = Math.min(entry[0], latestMs);

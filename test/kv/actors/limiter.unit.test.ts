@@ -28,7 +28,7 @@ test('the starts of a departed host still count after the limiter has moved', ()
       limits: LIMITS,
       slots: 10,
       isWhole: true,
-      holdings: [['', [0, 0], [2, 2], 0]],
+      holdings: [['', [0, 0], [2, 2], 0, 0]],
     });
     const [departed, other, limiter] = [await requestOf('a'), await requestOf('b'), await Limiter.load(site)];
     assert.deepEqual(limiter.serve(departed), [['', [2, 2]]]);
