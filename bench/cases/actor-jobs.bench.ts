@@ -106,10 +106,11 @@ function measureCost(method: Method, keys: number, count: number): Measure {
   };
 }
 
-/** The first window does not count toward the rate, because it is full at once. */
+/** The first seconds only warm up, but the limit must hold in them too. */
 function measureRate(limit: number): Measure {
   return async (members, size) => {
-    const count = limit * (1 + size.of(10, 1));
+    const warm = limit * size.of(5, 1);
+    const count = warm + limit * size.of(10, 1);
     await withBacklog(
       members,
       size,
@@ -124,7 +125,7 @@ function measureRate(limit: number): Measure {
       while ((times[last] as number) - (times[first] as number) >= 1000) first++;
       busiest = Math.max(busiest, last - first + 1);
     }
-    const rate = (1000 * (count - limit)) / ((times[count] as number) - (times[limit] as number));
+    const rate = (1000 * (count - warm)) / ((times[count] as number) - (times[warm] as number));
     return { limit: [limit], busiest: [busiest], rate: [rate] };
   };
 }

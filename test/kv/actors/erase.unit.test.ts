@@ -7,6 +7,7 @@ import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors, type Actors } from '../../../kv/index.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { repairActor } from '../../../kv/tools/admin/repairs.ts';
+import { times } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, labels, onOneNode, recordRun, simulateActors, simulated } from './kit.ts';
 
@@ -20,7 +21,7 @@ class Customer extends Actor {
     this.state.email = email;
     for (let i = 0; i < rows; i++) this.rows.set(i, email);
     this.emit(email);
-    this.after('remind', 60_000, 'register', email);
+    this.after('remind', 22_000, 'register', email);
     return email;
   }
 
@@ -74,7 +75,7 @@ async function fill(customers: Actors<Customer>, rows?: number): Promise<void> {
 
 async function assertErased(customers: Actors<Customer>): Promise<void> {
   assert.equal(await countRegistersWithSecret(), 0);
-  await sleep(70_000);
+  await sleep(25_000);
   assert.deepEqual(
     [await customers.peek('a'), await customers.parked(), await countRegistersWithSecret()],
     [undefined, [], 0],
@@ -128,7 +129,7 @@ test('nothing of an erased actor is left after ten minutes', () =>
   }));
 
 test('an erasure ends a running message and a chain of messages, and follows the calls and sends before it', () =>
-  simulateActors(Customer, { seeds: 3 }, async ({ subjects, byRole }) => {
+  simulateActors(Customer, { seeds: times(3) }, async ({ subjects, byRole }) => {
     await (
       await byRole()
     )[1].run(async () => {
@@ -151,7 +152,7 @@ test('an erasure ends a running message and a chain of messages, and follows the
   }));
 
 test('a message in the outbox of a crashed host of another type does not outlive an erasure', () =>
-  simulateActors(Customer, { seeds: 3 }, async ({ cluster, subjects, byRole }) => {
+  simulateActors(Customer, { seeds: times(3) }, async ({ cluster, subjects, byRole }) => {
     const [, other, third] = await byRole();
     await other.run(async () => {
       const senders = actors('sender', Customer);
@@ -175,7 +176,7 @@ test('the next host finishes an erasure that a crash has interrupted, also if it
     await cluster.advance(60);
     cluster.crash(owner);
     assert.ok((await other.run(countRegistersWithSecret)) > 0);
-    await cluster.advance(40_000);
+    await cluster.advance(20_000);
     await other.run(() => assertErased(subjects));
   }));
 

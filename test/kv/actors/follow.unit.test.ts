@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors, type Actors, type SentMessage } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
+import { times } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, labels, onOneNode, recordRun, runs, simulateActors, simulated } from './kit.ts';
 
@@ -149,7 +150,7 @@ test('a message waits in the mailbox while no instance hosts its type', () =>
 
 for (const end of ['crash', 'stop'] as const)
   test(`after a ${end}, a task continues from its progress, and each event is there once`, () =>
-    simulateActors(Report, { seeds: 2, actors: { readOnly } }, async ({ cluster, subjects, byRole }) => {
+    simulateActors(Report, { seeds: times(2), actors: { readOnly } }, async ({ cluster, subjects, byRole }) => {
       const [owner, other] = await byRole();
       const task = await other.run(() => subjects.send('a', { follow }).count(50, 1000));
       await cluster.advance(5000 + 1000 * cluster.random());

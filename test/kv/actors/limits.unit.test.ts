@@ -6,6 +6,7 @@ import { pause } from '../../../kv/waiting.ts';
 import { currentEnv } from '../../../runtime/internal.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { hasReason } from '../../kit/log.ts';
+import { isSoak } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, keysUpTo, labels, onOneNode, recordRun, runs, simulateActors } from './kit.ts';
 
@@ -71,7 +72,7 @@ function busiest(perMs: number, name?: string): number {
 }
 
 for (const method of ['mark', 'work', 'task'] as const)
-  for (const keys of [1, 40])
+  for (const keys of isSoak ? [1, 40] : [method === 'work' ? 40 : 1])
     test(`a rate holds on three instances, and is reached, for ${method} on ${keys} actors`, () =>
       simulateActors(
         Worker,
@@ -144,7 +145,7 @@ test('the limits apply only to the methods in `limited`, and not to calls or tim
     assert.deepEqual(labels().sort(), ['a', 'note', 'note']);
   }));
 
-for (const end of ['crash', 'stop'] as const)
+for (const end of isSoak ? (['crash', 'stop'] as const) : (['crash'] as const))
   test(`a long window survives the ${end} of each instance`, () =>
     simulateActors(Worker, { actors: { rate: { limit: 3, perMs: 200_000 } } }, async ({ cluster, subjects }) => {
       await cluster.nodes[0].run(() => sendAll(subjects, 'a', 6, 1, 'mark'));

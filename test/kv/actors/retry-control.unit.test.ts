@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, type ActorFailure, type ParkedMessage } from '../../../kv/index.ts';
+import { times } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { assertBackoff, keysUpTo, labels, onOneNode, recordRun, runs, simulateActors } from './kit.ts';
 
@@ -118,7 +119,7 @@ test('a reaction that fails is parked without a further reaction', () =>
   }));
 
 test('the reaction runs once although the host crashes directly after the failure', () =>
-  simulateActors(Sender, { seeds: 4, actors: OPTIONS }, async ({ cluster, subjects, byRole }) => {
+  simulateActors(Sender, { seeds: times(4), actors: OPTIONS }, async ({ cluster, subjects, byRole }) => {
     const [owner, other] = await byRole();
     await other.run(() => subjects.send('a').post(410));
     await cluster.until(() => runs.length > 0);
