@@ -69,6 +69,13 @@ for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
           .match(/actor_repaired/g)?.length,
         2,
       );
+      await store.run(['actors', 'pause', 'account']);
+      assert.match(await store.run(['status']), /account is paused/);
+      await store.run(['actors', 'call', 'account', 'anna', 'deposit', '5']);
+      await store.run(['actors', 'erase', 'account', 'anna'], usage.code);
+      await store.run(['actors', 'erase', 'account', 'anna', '--force']);
+      await store.run(['actors', 'show', 'account', 'anna'], refused.code);
+      await store.run(['actors', 'resume', 'account']);
       await ask(instances[0] as Program, 'park');
       await until(async () => /^warning: .*Parked messages block 1 /m.test(await store.run(['status'])));
       if (mode === 'Redis') assert.match(await store.run(['doctor']), /^warning store: .*Parked messages block 1 /m);

@@ -47,6 +47,17 @@ class Account extends Actor {
   }
 }
 
+class Export extends Actor<string> {
+  async write(text: string): Promise<void> {
+    this.emit(text);
+    await delay(60_000, null, { signal: this.signal });
+  }
+
+  length(text: string): number {
+    return text.length;
+  }
+}
+
 const accounts = actors('account', Account, { attemptsMax: 1 });
 const increment = Agent.operation('increment', (count: number) => [count + 1, count + 1] as const);
 
@@ -94,6 +105,17 @@ const FEATURES: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
     await until(async () => (await accounts.peek(name))?.reminders === 1);
     assert.deepEqual(await accounts.get(name).audit(), { balance: 998, booked: 998 });
     await Promise.all(ACCOUNTS.map((key) => accounts.get(key).audit()));
+  },
+  async background(name) {
+    const exports = actors('export', Export, { readOnly: ['write'], group: (key) => key, groupConcurrency: 1 });
+    const task = await exports.send(name, { follow: true }).write(name);
+    for await (const { event } of exports.events(name)) if (event === name) break;
+    const message = await exports.send(name, { follow: true }).length('four');
+    assert.equal((await exports.status(message)).status, 'waiting');
+    assert.equal(await exports.cancel(task), true);
+    assert.equal(await exports.result(message), 4);
+    await exports.erase(name);
+    assert.deepEqual(await exports.status(message), { status: 'unknown' });
   },
   async singletons() {
     const visits = Paxtor.name(
