@@ -120,6 +120,11 @@ export const ACTOR_ERRORS = {
     'aborted',
     'This attempt of the task <call> has ended, so it can store nothing more. Stop the task when this.signal aborts.',
   ],
+  actor_erased: ['aborted', '<call> was aborted by the erasure of its actor, so this operation was not started.'],
+  actor_result_dropped: [
+    'too_old',
+    'The message to <actor> is done, but its result was not stored. Return plain data of up to 256 KiB.',
+  ],
   actor_task_too_fast: [
     'overloaded',
     '<call> has emitted more than <limit> bytes that are not durable yet. Await this.saveProgress now and then.',

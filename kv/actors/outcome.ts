@@ -10,6 +10,9 @@ export type Outcome = string;
 const [RETURNED, THREW, FAILED] = ['r', 't', 'f'];
 const ERROR_BYTES_MAX = 32 * 1024;
 
+/** The outcome of stored work whose result is not plain data. It has no value. */
+export const RETURNED_UNSTORABLE: Outcome = 'r';
+
 /** @throws `invalid_value` */
 export function returned(label: string, value: unknown): Outcome {
   return RETURNED + unwrapChecked(label, encodeValue(value, 'result'));

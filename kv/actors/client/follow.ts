@@ -30,7 +30,12 @@ export type MessageStatus<Result = unknown> =
       /** What a task has saved last. */
       readonly progress?: unknown;
     }
-  | { readonly status: 'done'; readonly result: Result }
+  | {
+      readonly status: 'done';
+      readonly result: Result;
+      /** Set instead of the result if that is not plain data, or is larger than 256 KiB. */
+      readonly error?: unknown;
+    }
   | {
       /** A message is `unknown` after `retentionMs`, after an erasure, and until its transaction has committed. */
       readonly status: 'canceled' | 'unknown';
@@ -71,8 +76,13 @@ export function followedOf(type: string, operation: string, message: SentMessage
 
 /** Rejects with a `StoreError`. */
 export async function readStatus(at: Scheduler, followed: Followed): Promise<MessageStatus> {
-  const [{ committed }, shard] = [channelAt(at, followed.type), shardOfActor(followed.key)];
-  const read = async (): Promise<MessageStatus> => statusIn(followed, await committed.get(shard, followed.row));
+  const [{ committed, router }, shard] = [channelAt(at, followed.type), shardOfActor(followed.key)];
+  const read = async (): Promise<MessageStatus> => {
+    const row = await committed.get(shard, followed.row);
+    const [status, host] = [statusIn(followed, row), row === null ? undefined : keyRowIn(row).owner?.host];
+    const hasCrashed = status.status === 'running' && host !== undefined && !(await router.members.isAlive(host));
+    return hasCrashed ? { ...status, status: 'waiting' } : status;
+  };
   const known = await read();
   if (known.status !== 'unknown' && known.status !== 'canceled') return known;
   // The message may be on its way. It leaves each of these places only when it has reached the next.
@@ -94,8 +104,8 @@ export async function awaitResult(
   const actor = labelOf(followed.type, followed.key);
   try {
     const status = (await within(awaitEnd(at, followed, ending.signal), at.env, Infinity, signal)) as MessageStatus;
-    if (status.status === 'done') return status.result;
-    if (status.status === 'parked') throw status.error;
+    if (status.status === 'done' && !('error' in status)) return status.result;
+    if (status.status === 'parked' || status.status === 'done') throw status.error;
     throw actorError(status.status === 'canceled' ? 'actor_message_canceled' : 'actor_message_unknown', 'unknown', {
       actor,
     });
@@ -120,13 +130,14 @@ async function awaitEnd(at: Scheduler, followed: Followed, signal: AbortSignal):
   throw aborted('unknown');
 }
 
-/** @throws `key_reused`, and `too_old` for a result that was too large to store */
+/** @throws `key_reused` */
 function statusIn({ type, key, args: expected }: Followed, row: string | null): MessageStatus {
   if (row === null) return { status: 'unknown' };
   const [{ outcome, args, owner }, call] = [keyRowIn(row), labelOf(type, key)];
   if (owner?.status === 'canceled') return { status: args === expected ? 'canceled' : 'unknown' };
   if (args !== null && args !== expected) throw actorError('actor_key_reused', 'not-applied', { call });
-  if (owner === null && outcome === null) throw actorError('actor_call_forgotten', 'unknown', { call });
+  if (owner === null && outcome === null)
+    return { status: 'done', result: undefined, error: actorError('actor_result_dropped', 'unknown', { actor: call }) };
   if (owner === null) return { status: 'done', result: valueOf(outcome as string) };
   const { status, attempts = 0, failure, progress } = owner;
   return {

@@ -79,6 +79,10 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     return this.#host.profile.definition;
   }
 
+  get hostPid(): Pid {
+    return this.#host.process.pid;
+  }
+
   get quarantine(): Quarantine {
     return this.shard.quarantine;
   }
@@ -116,6 +120,8 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
     const refusal = isReader && this.runner.instance.isOpen ? null : this.#refusalOf(call);
     if (refusal !== null) return call.reply(refused(refusal));
     if (isReader) return this.track(this.#read(call));
+    // An erasure waits for the running call, which may wait for another repair.
+    if (method === REPAIR && repairIn(call).kind === 'erase') return this.track(this.#repairSoon(call));
     if (method === REPAIR)
       return this.track((this.#lastRepair = Promise.resolve(this.#lastRepair).then(() => this.#repairSoon(call))));
     if (call.idempotencyKey !== undefined) this.record.keys.prefetch(call);
@@ -124,7 +130,7 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
 
   /** Continues an erasure that another activation has begun. It must be called before the first use. */
   continueErasure(): void {
-    if (this.record.isErasing) this.track((this.#lastRepair = erase(this).then(() => undefined)));
+    if (this.record.isErasing) this.track(erase(this));
   }
 
   whenSent(): Promise<unknown> {
@@ -239,8 +245,8 @@ export class Activation implements Resident, TurnTaker, ProbedActor, RepairedAct
 
   #refusalOf(call: ActorCall): StoreError | null {
     const { key, method, path } = call;
-    // It needs no turn, so a method may cancel a message of its own actor.
-    if (method === REPAIR && repairIn(call).kind === 'cancel') return null;
+    // These need no turn, so a method may decide about a message of its own actor.
+    if (method === REPAIR && ['cancel', 'discard', 'retry'].includes(repairIn(call).kind)) return null;
     const { type, queueMax: limit } = this.definition;
     const start = path?.findIndex((step) => step.callId === this.running?.callId) ?? -1;
     if (path !== undefined && start !== -1)

@@ -1,7 +1,7 @@
 /** Changes of an actor that need no class: an operator's repairs, and the decisions about its messages. */
 import { createHash } from 'node:crypto';
 import { decodeValue } from '../../key.ts';
-import { findMessage } from '../messages/decisions.ts';
+import { findMessage, planCancel } from '../messages/decisions.ts';
 import { deletedFields } from '../state/fields.ts';
 import { exists, type Head } from '../storage/head.ts';
 import { keyRowIn } from '../storage/idempotency.ts';
@@ -55,8 +55,8 @@ export async function planRepair(
     case 'cancel': {
       const row = await record.rows.get(repair.row);
       const { owner = null, args } = row === null ? {} : keyRowIn(row);
-      if (owner === null || args !== repair.args || owner.id === runningId) return null;
-      return (await findMessage(record, owner.id))?.discard ?? null;
+      if (owner === null || args !== repair.args) return null;
+      return planCancel(record, owner.id, runningId);
     }
   }
 }

@@ -87,6 +87,8 @@ export async function erase(actor: RepairedActor, by?: string): Promise<boolean>
   if (actor.running?.isStored === true) actor.runner.cancel();
   for (let left = turns.calls.size; left > 0; left--) await turns.perform(() => undefined);
   return turns.perform(async () => {
+    // Another erasure may have removed the mark meanwhile.
+    beginErasure(record, at.env.systemTime());
     actor.runner.cancel();
     // The actor's own messages to itself are earlier messages too.
     await actor.whenSent();

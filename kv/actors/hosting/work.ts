@@ -36,7 +36,7 @@ export function kindsOfWork(host: WorkingHost, store: RecordStore): Work[] {
           resolve(work);
         }),
       );
-  // A slot must not be held while a slow call has the turn. A permit is, or a busy actor might never get one in time.
+  // A slot must not be held while a slow call has the turn.
   const deliver = (actor: Activation, claim: Claim): Promise<void> =>
     actor.running === null || claim.permit !== null
       ? deliverMessages(actor, claim)

@@ -36,6 +36,7 @@ export class Permit {
   /** The messages or tasks that may still begin. */
   starts: number;
   readonly #permits: Permits;
+  #isReleased = false;
 
   constructor(permits: Permits, group: string, starts: number) {
     this.#permits = permits;
@@ -57,8 +58,10 @@ export class Permit {
     this.#permits.giveBack(this.group, [0, spare], spare);
   }
 
+  /** It may be called again. */
   release(): void {
-    this.#permits.giveBack(this.group, [1, this.starts], this.starts);
+    if (!this.#isReleased) this.#permits.giveBack(this.group, [1, this.starts], this.starts);
+    [this.starts, this.#isReleased] = [0, true];
   }
 }
 

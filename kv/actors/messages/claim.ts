@@ -17,12 +17,12 @@ export interface Claim {
 
 /** The attempt of a message or a task that is about to run. */
 export function runOf(
-  { record }: FailingActor,
+  { record, hostPid }: FailingActor,
   message: Message,
   permit: Permit | null,
   task?: RunningTask,
 ): StoredRun {
-  const onStart = (): void => (permit?.use(), record.keys.report(message, 'running'));
+  const onStart = (): void => (permit?.use(), record.keys.report(message, 'running', undefined, hostPid));
   return { attempt: (message.attempts ?? 0) + 1, onStart, task };
 }
 
@@ -33,7 +33,8 @@ export function permitFor(
   { method }: Message,
   isTask: boolean,
 ): Permit | null | undefined {
-  if (!needsPermit(hostDefinition, method, isTask)) return null;
+  // Other work would hold the permit for as long as it runs.
+  if (!needsPermit(hostDefinition, method, isTask)) return permit === null ? null : undefined;
   return permit !== null && permit.starts > 0 && permit.group === groupOf(at, hostDefinition, record.key)
     ? permit
     : undefined;

@@ -28,6 +28,8 @@ interface Next {
 const STEP_MS = 100;
 export const MESSAGES_PER_STEP = 512;
 
+const turnWaits: WeakMap<Turns, number> = new WeakMap();
+
 /** Runs the first messages of the inbox. Calls alternate with them. */
 export async function deliverMessages(actor: Receiver, claim: Claim): Promise<void> {
   const { at, record, turns, quarantine } = actor;
@@ -64,10 +66,24 @@ export async function deliverMessages(actor: Receiver, claim: Claim): Promise<vo
   for (let first; (first = next()) !== null && at.env.now() <= untilMs;) {
     const { row, message } = first;
     const isSuspect = quarantine.suspects(message, row.atMs);
-    if (isSuspect || !turns.isIdle) claim.permit?.keep(1);
+    if (isSuspect) claim.permit?.keep(1);
     const inTurn = (now = next()): unknown => now?.row.key === row.key && deliverSuspect(actor, now);
-    await (isSuspect ? quarantine.run(message, () => turns.perform(inTurn)) : turns.perform(deliverUnsuspected));
+    await (isSuspect
+      ? quarantine.run(message, () => performWith(actor, claim, inTurn))
+      : performWith(actor, claim, deliverUnsuspected));
   }
+}
+
+/**
+ * A permit must not wait behind a slow call, which may itself be waiting for a message of the type. Each wait may be
+ * twice as long as the last, so that the messages of an actor that is always busy still run.
+ */
+function performWith({ at, turns }: Receiver, { permit }: Claim, work: () => unknown): Promise<unknown> {
+  if (permit === null || turns.isIdle) return turns.perform(work);
+  const waitMs = turnWaits.get(turns) ?? STEP_MS;
+  const timer = at.timers.add(waitMs, () => (turnWaits.set(turns, 2 * waitMs), permit.release()));
+  permit.keep(1);
+  return turns.perform(() => (at.timers.drop(timer) && turnWaits.delete(turns), work()));
 }
 
 async function deliverSuspect(actor: Receiver, next: Next): Promise<void> {

@@ -6,7 +6,6 @@ import { actorError } from '../error-messages.ts';
 import { failed } from '../outcome.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { EVENTS, IDEMPOTENCY_KEYS, STORAGE } from '../storage/row-keys.ts';
-import { ERASED } from './task-attempt.ts';
 
 /** An erasure that has not ended by then, for example because its host has crashed, has its actor loaded again. */
 export const ERASE_MS = 10_000;
@@ -14,9 +13,10 @@ const ROWS_PER_PAGE = 500;
 
 /** From now on, the actor starts no stored work and drops the messages that arrive, also on its next host. */
 export function beginErasure(record: ActorRecord, nowMs: number): void {
+  record.erasures += 1;
   record.notes.eraseMs = Math.ceil(nowMs + ERASE_MS);
   record.touch();
-  if (record.hasMail) for (const task of record.mail.running?.values() ?? []) task.abort(ERASED);
+  if (record.hasMail) for (const task of record.mail.running?.values() ?? []) task.abort();
 }
 
 /** It needs the actor's turn, and takes one commit for each page of rows. */

@@ -1,6 +1,6 @@
 /** What becomes of a message whose method has failed: it runs again, or it is parked until someone decides. */
+import type { Pid } from '../../../runtime/index.ts';
 import { describeValue, messageOf, type Scheduler } from '../../../runtime/internal.ts';
-import { bytesOf } from '../../backends/registers.ts';
 import { log } from '../../coordination/log-messages.ts';
 import { randomId } from '../../random-id.ts';
 import { labelOf } from '../address.ts';
@@ -8,6 +8,7 @@ import type { Definition } from '../definition.ts';
 import { encodeMessage, type Message } from '../message.ts';
 import { DELAY } from '../options.ts';
 import { failureCodeOf, failureOf, valueOf, type Outcome } from '../outcome.ts';
+import { tryEncode } from '../state/snapshot.ts';
 import type { StoredRun } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import { describeParked, park, type ParkedRow } from './parked.ts';
@@ -18,6 +19,7 @@ export interface FailingActor {
   /** That of its object. A later call of `actors` replaces that of its host, which decides about lanes and permits. */
   readonly definition: Definition;
   readonly hostDefinition: Definition;
+  readonly hostPid: Pid;
   readonly record: ActorRecord;
 }
 
@@ -73,6 +75,10 @@ export function pauseAfter(
     detail = messageOf(error);
   }
   if (detail !== null) log(at, { code: 'actor_option_failed', option: 'retry', actor: labelOf(type, key), detail });
+  return backoffMs(at, firstMs, attempts);
+}
+
+export function backoffMs(at: Scheduler, firstMs: number, attempts: number): number {
   const ms = Math.min(firstMs * 2 ** (attempts - 1), Math.max(RETRY_MS_MAX, firstMs));
   return Math.ceil(ms * (1 - JITTER * at.env.random()));
 }
@@ -120,7 +126,11 @@ export function onFailure(actor: FailingActor, message: Message, failure: Failur
 export function react({ at, definition, record }: FailingActor, parked: Omit<ParkedRow, 'key'>): void {
   const { onParked, storedNames, methods } = definition;
   if (onParked === undefined || parked.message.isReaction === true) return;
-  const args = bytesOf([describeParked({ ...parked, key: record.key }, methods)]);
+  const described = describeParked({ ...parked, key: record.key }, methods);
+  // The description nests its values deeper than they were, which can exceed the limit of the codec.
+  const args =
+    tryEncode([described]) ??
+    (tryEncode([{ ...described, args: [], error: failureOf(parked.outcome).detail }]) as string);
   const [method, sentMs] = [storedNames.get(onParked) as string, parked.parkedMs];
   record.addTo(
     record.mail.tasks,

@@ -8,16 +8,12 @@ import { encodeMessage, type Message } from '../message.ts';
 import { ITEM_BYTES, WRITTEN_BYTES_MAX, type RunningTask } from '../state/transaction.ts';
 import type { Receiver } from './deliverer.ts';
 
-/** The reason with which the erasure of an actor aborts its tasks. */
-export const ERASED: unique symbol = Symbol('erased');
-
 export class TaskAttempt implements RunningTask {
   /** The task as its row has it, except for a start that the quarantine has recorded. */
   message: Message;
   readonly #actor: Receiver;
   readonly #row: string;
   readonly #starts: number | undefined;
-  readonly #removed: AbortSignal;
   readonly #ended = new AbortController();
   /** The bytes that it has written and that are not durable. */
   #bytes = 0;
@@ -28,7 +24,6 @@ export class TaskAttempt implements RunningTask {
     this.#row = row;
     this.message = message;
     this.#starts = starts;
-    this.#removed = removed;
     abortWith(removed, this.#ended);
   }
 
@@ -39,10 +34,6 @@ export class TaskAttempt implements RunningTask {
 
   get progress(): string | undefined {
     return this.message.progress;
-  }
-
-  get refusal(): StoreError | null {
-    return this.#removed.reason === ERASED ? this.#endedError() : null;
   }
 
   emit(event: string): void {
@@ -57,7 +48,7 @@ export class TaskAttempt implements RunningTask {
     this.#write(progress.length);
     this.message = { ...this.message, progress };
     record.mail.tasks.replace(this.#row, encodeMessage({ ...this.message, starts: this.#starts }));
-    record.keys.report(this.message, 'running');
+    record.keys.report(this.message, 'running', undefined, this.#actor.hostPid);
     record.touch();
     const saved = new Promise<void>((resolve, reject) => {
       const unlisten = onAbort(this.#ended.signal, () => reject(this.#endedError()));

@@ -98,6 +98,7 @@ export class Tasks {
     const attempt = new TaskAttempt(actor, key, task, starts, removed);
     const run = runOf(actor, task, permit, attempt);
     const outcome = await runReader(actor, runner.invocationOf(task, run), attempt.signal);
+    permit?.release();
     return this.#inTurn(started, () => {
       if (hasReturned(outcome)) record.keys.complete(task, outcome);
       this.#finish(key, attempt.message, { outcome, run });

@@ -26,7 +26,7 @@ import { appendEvents } from '../events/event-log.ts';
 import { assertItemSize } from '../item-size.ts';
 import type { Outgoing } from '../message.ts';
 import { DELAY } from '../options.ts';
-import { failed, hasReturned, returned, threw, type Outcome } from '../outcome.ts';
+import { failed, hasReturned, returned, RETURNED_UNSTORABLE, threw, type Outcome } from '../outcome.ts';
 import type { RowAccess } from '../rows/collection.ts';
 import type { RowSnapshot, Storage } from '../rows/storage.ts';
 import type { ActorTimer } from '../storage/head.ts';
@@ -126,6 +126,10 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     return this.profile.definition.readOnly.size === 0 ? null : (this.#running.find('state')?.snapshot ?? null);
   }
 
+  get erasures(): number {
+    return this.#record.erasures;
+  }
+
   get state(): unknown {
     return this.#active?.state.value;
   }
@@ -178,7 +182,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const assertNoLostChange = active.aliases.watchOriginals();
     const end = (outcome: Outcome): T => {
       this.#running.writer = null;
-      transaction.isRunning = false;
+      transaction.isRunning = transaction.isPending = false;
       if (!hasReturned(outcome)) active.state.rollBack();
       if (method !== ON_ACTIVATE) this.storeRandomValues();
       if (active.aliases.isTainted) this.#active = null;
@@ -186,8 +190,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
         this.#count(timer !== undefined ? 'timer' : invocation.isMessage === true ? 'message' : 'call', outcome);
       return finish(outcome);
     };
-    const onReturn = (value: unknown): T =>
-      end(this.#commit(active, transaction, resultOf(invocation, value), assertNoLostChange));
+    const onReturn = (value: unknown): T => end(this.#commit(active, transaction, value, assertNoLostChange));
     const onThrow = (error: unknown): T => end(thrownIn(invocation, error));
     let result: unknown;
     this.#running.writer = transaction;
@@ -198,7 +201,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     }
     if (!isThenable(result)) return onReturn(result);
     const unlessAbandoned = (next: (value: unknown) => T) => (value: unknown) =>
-      transaction.isRunning ? next(value) : new Promise<T>(() => undefined);
+      transaction.isRunning ? next(value) : new Promise<T>(() => (transaction.isPending = false));
     return Promise.resolve(result).then(unlessAbandoned(onReturn), unlessAbandoned(onThrow));
   }
 
@@ -216,7 +219,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     const onReturn = (value: unknown): Outcome => {
       if (snapshot.isChanged)
         throw actorError('actor_read_only', 'not-applied', { call: label, operation: 'a change of state' });
-      return returned(label, resultOf(invocation, value));
+      return outcomeOf(transaction, value);
     };
     const run = async (): Promise<unknown> => await this.#callMethod(active, invocation, transaction);
     return () =>
@@ -433,7 +436,7 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
     let outcome: Outcome;
     record.rows.endTransaction();
     try {
-      outcome = returned(label, method === ON_ACTIVATE ? null : result);
+      outcome = outcomeOf(transaction, method === ON_ACTIVATE ? null : result);
       if (isDestroying) return (this.#apply(writes), this.#destroy(), outcome);
       this.#running.assertNothingLost(transaction);
       assertNoLostChange();
@@ -500,9 +503,8 @@ export class ActorInstance implements ActorContext, StateKeeper, TransactionOwne
 }
 
 /** No caller waits for a message or a timer, so it may return anything, such as the response of an HTTP client. */
-function resultOf({ isMessage, timer }: Invocation, value: unknown): unknown {
-  const isOptional = isMessage === true || timer !== undefined;
-  return isOptional && value !== undefined && tryEncode(value) === null ? undefined : value;
+function outcomeOf({ isStored, label }: Transaction, value: unknown): Outcome {
+  return isStored && value !== undefined && tryEncode(value) === null ? RETURNED_UNSTORABLE : returned(label, value);
 }
 
 function thrownIn({ stored }: Invocation, error: unknown): Outcome {

@@ -32,7 +32,7 @@ export class RunningMethods {
   }
 
   onReaderEnded(reader: Transaction): void {
-    reader.isRunning = false;
+    reader.isRunning = reader.isPending = false;
     if (this.#readers?.delete(reader) === true && this.writer !== null && reader.snapshot?.isChanged === true)
       this.writer.mayHaveLostChanges = true;
   }

@@ -1,6 +1,5 @@
 /** One run of an actor's method, which is also the async context of the code that the method starts. */
 import { gateInContext, gateOnStack, type OutputGate } from '../../calls/output-gate.ts';
-import type { StoreError } from '../../errors.ts';
 import type { SortKey } from '../../order.ts';
 import type { PathStep } from '../call.ts';
 import { actorError } from '../error-messages.ts';
@@ -15,6 +14,8 @@ export const WRITTEN_BYTES_MAX: number = 16 << 20;
 export const ITEM_BYTES = 64;
 
 export interface TransactionOwner {
+  /** The number of erasures that have begun since the actor was loaded. */
+  readonly erasures: number;
   /** Returns null if the calls that have finished are durable. */
   whenDurable(isRunning: boolean): Promise<void> | null;
 }
@@ -45,8 +46,6 @@ export interface StoredRun {
 export interface RunningTask {
   /** The encoded value that was saved last. */
   readonly progress: string | undefined;
-  /** Set when its actor is being erased. */
-  readonly refusal: StoreError | null;
   emit(event: string): void;
   /** Resolves when the value is durable, and with it all events so far. */
   saveProgress(progress: string): Promise<void>;
@@ -68,12 +67,15 @@ export class Transaction implements OutputGate {
   readonly stored: StoredRun | undefined;
   isDestroying = false;
   isRunning = true;
+  /** False when the method has returned or thrown. One that was abandoned may ignore that, and go on. */
+  isPending = true;
   hasReadCallId = false;
   /** Whether a read-only method has changed its copy of the state while this method was running. */
   mayHaveLostChanges = false;
   ownPromises: unknown[] | null = null;
   /** The calls to other actors whose replies the method is waiting for, with the labels of those actors. */
   awaited: Map<Probe, string> | null = null;
+  readonly #erasures: number;
   #step: PathStep | null = null;
 
   constructor(
@@ -94,6 +96,7 @@ export class Transaction implements OutputGate {
     this.path = path;
     this.timers = timers;
     this.stored = stored;
+    this.#erasures = owner.erasures;
   }
 
   get isStored(): boolean {
@@ -106,10 +109,10 @@ export class Transaction implements OutputGate {
   }
 
   whenOpen(): Promise<void> | null {
-    if (this.snapshot === null) return this.owner.whenDurable(this.isRunning);
-    // A task that ignores its signal would otherwise bring its actor back with a message.
-    const refusal = this.isRunning ? this.stored?.task?.refusal : null;
-    return refusal == null ? null : Promise.reject(refusal);
+    // Work that ignores its signal would otherwise bring its actor back with a call or a message.
+    if (this.isPending && this.isStored && this.owner.erasures > this.#erasures)
+      return Promise.reject(actorError('actor_erased', 'not-applied', { call: this.label }));
+    return this.snapshot === null ? this.owner.whenDurable(this.isRunning) : null;
   }
 
   /** Makes room for one more item. @throws `invalid_value` */

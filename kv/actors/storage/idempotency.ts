@@ -3,7 +3,7 @@
  * followed message _own_ their row until they end, and keep their status in it (PROTOCOL.md, 11.22).
  */
 import { hash } from 'node:crypto';
-import type { Env } from '../../../runtime/index.ts';
+import type { Env, Pid } from '../../../runtime/index.ts';
 import { termToText, textToTerm } from '../../../runtime/internal.ts';
 import { decodeValue, encodeKey } from '../../key.ts';
 import { field, fieldsIn, numberAt, sortable, SORTABLE_BYTES } from '../../shards/bytes.ts';
@@ -11,7 +11,7 @@ import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { actorError } from '../error-messages.ts';
 import { ITEM_BYTES_MAX } from '../item-size.ts';
 import type { Message } from '../message.ts';
-import { failed, shortened, type Outcome } from '../outcome.ts';
+import { failed, RETURNED_UNSTORABLE, shortened, type Outcome } from '../outcome.ts';
 import type { Notes } from './head.ts';
 import { IDEMPOTENCY_KEYS } from './row-keys.ts';
 
@@ -25,13 +25,15 @@ export interface KeyedRequest {
 /** A message that owns its row. One that is canceled leaves the key free. */
 export interface KeyOwner extends Pick<Message, 'id' | 'attempts' | 'progress' | 'isStarted'> {
   readonly status: 'waiting' | 'running' | 'parked' | 'canceled';
+  /** The host on which it is running. */
+  readonly host?: Pid | undefined;
   /** The latest failure. */
   readonly failure?: Outcome | undefined;
 }
 
 export interface KeyRow {
   readonly untilMs: number;
-  /** Null while the row has an owner, or if the outcome was dropped for its size. */
+  /** Null while the row has an owner, or if the outcome could not be stored. */
   readonly outcome: Outcome | null;
   /** A digest, which format 1 has not stored. */
   readonly args: string | null;
@@ -126,10 +128,10 @@ export class IdempotencyKeys {
   }
 
   /** Stores the status of a message if it owns its row. It must have been `verified`. */
-  report(message: Message, status: KeyOwner['status'], failure?: Outcome): void {
+  report(message: Message, status: KeyOwner['status'], failure?: Outcome, host?: Pid): void {
     if (!ownsRow(message)) return;
     const { id, attempts, progress, isStarted } = message;
-    const owner: KeyOwner = { id, status, attempts, progress, isStarted, failure: failure && shortened(failure) };
+    const owner: KeyOwner = { id, status, attempts, progress, isStarted, host, failure: failure && shortened(failure) };
     const row = encodeKeyRow(status === 'canceled' ? this.#untilMs : Infinity, null, argumentsDigestOf(message));
     this.#store(rowOfKey(this.#record, message), row + field(termToText(owner)));
   }
@@ -139,7 +141,7 @@ export class IdempotencyKeys {
     if (request.idempotencyKey === undefined) return;
     const row = encodeKeyRow(
       this.#untilMs,
-      outcome.length > ITEM_BYTES_MAX ? null : outcome,
+      outcome.length > ITEM_BYTES_MAX || outcome === RETURNED_UNSTORABLE ? null : outcome,
       argumentsDigestOf(request),
     );
     this.#store(rowOfKey(this.#record, request), row, isNew);

@@ -41,6 +41,8 @@ export class ActorRecord {
   /** The number of calls of `touch`, and the group of the latest. */
   changes = 0;
   group = 0;
+  /** The number of erasures that have begun since it was loaded. */
+  erasures = 0;
   /** The number of calls of `keepUntil`. */
   expiringRows = 0;
   /** What the store has for the actor: whether there is a head, its places in the schedules, and its counts. */

@@ -5,6 +5,7 @@ import { labelOf } from '../address.ts';
 import type { Receiver } from '../messages/deliverer.ts';
 import {
   awaitsDeploy,
+  backoffMs,
   CANCELED_MS,
   nextDeployCheckMs,
   OVERDUE_MS,
@@ -79,7 +80,9 @@ function onFailure(actor: Receiver, timer: ActorTimer, failure: Failure): void {
   const isStuck = code === 'timeout';
   const pause = pauseAfter(actor, failure, { method, attempts }, isStuck ? RETRY_MS_MAX : RETRY_MS_MIN);
   const isSuspended = pause === 'park' || (attempts >= definition.attemptsMax && isCrash(outcome));
-  const retryMs = pause === 'park' ? 0 : pause;
+  // A timer has no last attempt, so short pauses must not go on without end.
+  const leastMs = attempts < definition.attemptsMax ? 0 : backoffMs(at, RETRY_MS_MIN, attempts);
+  const retryMs = pause === 'park' ? 0 : Math.max(pause, leastMs);
   const changes = { dueMs: nowMs + retryMs, failures: attempts, starts, isSuspended, isOverdue: undefined };
   const next = change(record, timer, { ...changes, parkedId: undefined });
   const wasParked = timer.parkedId !== undefined && timer.isOverdue !== true;

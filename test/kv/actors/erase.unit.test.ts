@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { listRegisters } from '../../../kv/backends/registers.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { registersAt } from '../../../kv/coordination/registers.ts';
-import { Actor, actors, type Actors } from '../../../kv/index.ts';
+import { Actor, actors, type Actors, type SentMessage } from '../../../kv/index.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { repairActor } from '../../../kv/tools/admin/repairs.ts';
 import { times } from '../../kit/soak.ts';
@@ -39,6 +39,16 @@ class Customer extends Actor {
     this.signal.addEventListener('abort', () => recordRun('aborted', ''));
     await sleep(20_000);
     await simulated<Customer>().send(this.key, { detached: true }).register(email);
+  }
+
+  async tellLater(email: string): Promise<void> {
+    await sleep(5000);
+    await simulated<Customer>().get(this.key).register(email);
+  }
+
+  async cancelLater(message: SentMessage): Promise<boolean> {
+    await sleep(1000);
+    return simulated<Customer>().cancel(message);
   }
 
   loop(email: string): void {
@@ -178,6 +188,26 @@ test('the next host finishes an erasure that a crash has interrupted, also if it
     assert.ok((await other.run(countRegistersWithSecret)) > 0);
     await cluster.advance(20_000);
     await other.run(() => assertErased(subjects));
+  }));
+
+test('a canceled task and an abandoned message that ignore their signals cannot bring the actor back', () =>
+  onOneNode(Customer, OPTIONS, async (customers) => {
+    const task = await customers.send('a', { follow: true }).export(SECRET);
+    await customers.send('a').tellLater(SECRET);
+    await sleep(100);
+    assert.equal(await customers.cancel(task), true);
+    await Promise.all([customers.erase('a'), customers.erase('a')]);
+    await assertErased(customers);
+  }));
+
+test('an erasure waits for a call that cancels a message of its own actor', () =>
+  onOneNode(Customer, OPTIONS, async (customers) => {
+    const call = customers
+      .get('a')
+      .cancelLater(await customers.send('a', { follow: true, delayMs: 9000 }).register(SECRET));
+    await sleep(100);
+    await customers.erase('a');
+    assert.equal(await call, true);
   }));
 
 test('an operator erases an actor whose type no instance hosts', () =>

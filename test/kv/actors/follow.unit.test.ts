@@ -36,6 +36,10 @@ class Report extends Actor<number> {
     return 'counted';
   }
 
+  make(size: number): unknown {
+    return size === 0 ? new AbortController() : 'x'.repeat(size);
+  }
+
   flood(): void {
     for (;;) this.emit('x'.repeat(100_000) as never);
   }
@@ -135,6 +139,35 @@ test('the sends of one idempotency key follow the same run, and a call may take 
     await reports.get('a', { idempotencyKey: 'k' }).double(7);
     await sleep(2000);
     assert.deepEqual([labels(), await reports.result(delayed)], [['from 0', 'double 7'], 14]);
+  }));
+
+test('a cancel also removes the duplicates that do not follow the message', () =>
+  onOneNode(Report, {}, async (reports) => {
+    const options = { idempotencyKey: 'k', delayMs: 1000 };
+    const message = await reports.send('a', { ...options, follow }).double(1);
+    await reports.send('a', options).double(1);
+    assert.equal(await reports.cancel(message), true);
+    await sleep(3000);
+    assert.deepEqual([runs, await reports.status(message)], [[], { status: 'canceled' }]);
+  }));
+
+test('a message whose result cannot be stored is done, and its result rejects', () =>
+  onOneNode(Report, {}, async (reports) => {
+    for (const size of [0, 600_000, 2_000_000]) {
+      const message = await reports.send('a', { follow }).make(size);
+      await assert.rejects(reports.result(message), errorWith('too_old', { condition: 'actor_result_dropped' }));
+      assert.equal((await reports.status(message)).status, 'done');
+    }
+  }));
+
+test('a message whose host has crashed is no longer running', () =>
+  simulateActors(Report, {}, async ({ cluster, subjects, byRole }) => {
+    const [owner, other] = await byRole();
+    const message = await other.run(() => subjects.send('a', { follow }).double(1, 60_000));
+    await other.run(() => sleep(100).then(() => subjects.pause()));
+    cluster.crash(owner);
+    await cluster.advance(10_000);
+    assert.equal((await other.run(() => subjects.status(message))).status, 'waiting');
   }));
 
 test('a message waits in the mailbox while no instance hosts its type', () =>

@@ -41,6 +41,10 @@ class Worker extends Actor {
     await this.work(ms);
   }
 
+  async idle(ms: number): Promise<void> {
+    await sleep(ms);
+  }
+
   note(): void {
     recordRun('note', '');
   }
@@ -143,6 +147,34 @@ test('the limits apply only to the methods in `limited`, and not to calls or tim
     await workers.get('a/k1').noteLater();
     await sleep(1000);
     assert.deepEqual(labels().sort(), ['a', 'note', 'note']);
+  }));
+
+for (const tasks of [[], ['idle']] as const)
+  test(`an unlimited ${tasks.length === 0 ? 'message' : 'task'} does not keep the permit of the work before it`, () =>
+    onOneNode(
+      Worker,
+      { readOnly: [...tasks, 'task'], globalConcurrency: 1, limited: ['mark', 'task'] },
+      async (workers) => {
+        const sender = workers.send('a/k0');
+        await Promise.all([tasks.length === 0 ? sender.mark() : sender.task(1), sender.idle(60_000)]);
+        await sleep(100);
+        await workers.send('b/k0').mark();
+        await sleep(500);
+        assert.deepEqual(labels(), ['a', 'b']);
+      },
+    ));
+
+test('slow calls do not keep a permit from other actors, and do not starve the messages of their own', () =>
+  onOneNode(Worker, { globalConcurrency: 1 }, async (workers) => {
+    const calls = Promise.all(keysUpTo(10).map(() => workers.get('a/k0').idle(2000)));
+    await workers.send('a/k0').mark();
+    await sleep(50);
+    await workers.send('b/k0').mark();
+    await sleep(500);
+    assert.deepEqual(labels(), ['b']);
+    await sleep(15_000);
+    assert.deepEqual(labels(), ['b', 'a']);
+    await calls;
   }));
 
 for (const end of isSoak ? (['crash', 'stop'] as const) : (['crash'] as const))

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Actor, type ActorFailure, type ParkedMessage } from '../../../kv/index.ts';
 import { times } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
-import { assertBackoff, keysUpTo, labels, onOneNode, recordRun, runs, simulateActors } from './kit.ts';
+import { assertBackoff, keysUpTo, labels, onOneNode, recordRun, runs, simulateActors, simulated } from './kit.ts';
 
 class HttpError extends Error {
   readonly headers = new Headers({ 'retry-after': '30' });
@@ -37,6 +37,10 @@ class Sender extends Actor {
 
   noteParked({ method, args, error, attempts }: ParkedMessage): void {
     this.state.parked.push([method, args, (error as Error).message, attempts]);
+  }
+
+  async drop(parked: ParkedMessage): Promise<void> {
+    await simulated<Sender>().discard(parked);
   }
 
   fail(): void {
@@ -109,6 +113,20 @@ test('messages that have failed together do not run again together', () =>
     const times = runs.filter(({ label }) => label === '2').map(({ atMs }) => atMs);
     assert.equal(times.length, 50);
     assert.ok(Math.max(...times) - Math.min(...times) > 150);
+  }));
+
+test('a timer backs off after attemptsMax, whatever its error says', () =>
+  onOneNode(Sender, { attemptsMax: 3, retry: () => 50 }, async (senders) => {
+    await senders.get('a').postLater(...keysUpTo(20).map(() => 429));
+    await sleep(5000);
+    assert.deepEqual(labels(), ['1', '2', '3', '4']);
+  }));
+
+test('the reaction may discard its message, so that the later ones run', () =>
+  onOneNode(Sender, { attemptsMax: 1, onParked: 'drop' }, async (senders) => {
+    await Promise.all([senders.send('a').post(500), senders.send('a').post()]);
+    await sleep(1000);
+    assert.deepEqual([runs.length, await senders.parked()], [2, []]);
   }));
 
 test('a reaction that fails is parked without a further reaction', () =>
