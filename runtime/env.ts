@@ -22,6 +22,8 @@ export interface Env {
   systemTime(): number;
   /** Like `systemTime`, but the same on all threads even if a test has replaced `Date.now` on one. @internal */
   machineTime?(): number;
+  /** Simulations only: the time that a test has skipped, and that `now` does not include yet. @internal */
+  skippedMs?(): number;
   /** Simulations only: registers cleanup that runs when the simulated OS process crashes or exits. @internal */
   atEnd?(fn: () => void): void;
   /** Returns a uniformly distributed number in [0, 1). It must not be used for secrets. */

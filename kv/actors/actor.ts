@@ -78,7 +78,7 @@ const contextOf = (actor: Actor): ActorContext => contexts.get(actor) as ActorCo
  */
 export abstract class Actor<Event = unknown> {
   /**
-   * - `this.attempt` counts the runs of a message, a task or a timer, starting at 1.
+   * - `this.attempt` starts at 1, and grows with each failure of a message, a task or a timer.
    * - `await this.saveProgress(value)` stores how far a task has come, together with the events that it has emitted.
    * - `this.progress` is the value that the task has saved last, or undefined.
    *

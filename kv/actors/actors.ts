@@ -28,7 +28,7 @@ import { OPEN, PID, PROBE, REPAIR, CALL_MS_MAX } from './call.ts';
 import { probeWhileAwaited, PROBE_MS } from './calls/cycles.ts';
 import { channelAt } from './client/channel.ts';
 import { latestCursorIn, streamEvents, type ActorEvent, type ActorEventsOptions } from './client/events.ts';
-import { awaitResult, followedOf, readStatus, type MessageStatus } from './client/follow.ts';
+import { awaitResult, followedOf, messageIdOf, readStatus, type MessageStatus } from './client/follow.ts';
 import { listing, type Listing } from './client/listing.ts';
 import { eraseActor, setPaused } from './client/logs.ts';
 import { createSender, registerReceivers, type Receivers } from './client/send.ts';
@@ -100,7 +100,10 @@ export interface Actors<A extends Actor> {
   resume(): Promise<void>;
   /** Lists the parked messages of all actors of the type, or of one. It activates nothing. Rejects with `no_quorum`. */
   parked(key?: string): Listing<ParkedMessage>;
-  /** Gives a parked message all its attempts again. Resolves to false if it is not parked. Rejects like a call. */
+  /**
+   * Gives a parked message, or a `SentMessage`, all its attempts again. Resolves to false if it is not parked. Rejects
+   * like a call.
+   */
   retry(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
   /** Deletes a message, whether it is parked or not. Resolves to false if there is none. Rejects like a call. */
   discard(message: Pick<ParkedMessage, 'key' | 'id'>): Promise<boolean>;
@@ -249,7 +252,9 @@ async function unpark(
   const { key, id } = Object(message) as typeof message;
   assertArgument(operation, 'message', typeof id === 'string', 'a parked message, or its key and id as { key, id }');
   assertActorKey(operation, key);
-  const repair: Repair = { kind: action, id: id.trim().toLowerCase() };
+  const own = await messageIdOf(currentScheduler(), definition.type, { key, id });
+  if (own === null) return false;
+  const repair: Repair = { kind: action, id: own };
   return (await call(definition, key, REPAIR, [repair], {})) as boolean;
 }
 

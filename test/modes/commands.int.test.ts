@@ -71,6 +71,7 @@ for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
       );
       await store.run(['actors', 'pause', 'account']);
       assert.match(await store.run(['status']), /account is paused/);
+      assert.match(await store.run(['doctor'], mode === 'Postgres' ? failed.code : 0), /account is paused/);
       await store.run(['actors', 'call', 'account', 'anna', 'deposit', '5']);
       await store.run(['actors', 'erase', 'account', 'anna'], usage.code);
       await store.run(['actors', 'erase', 'account', 'anna', '--force']);

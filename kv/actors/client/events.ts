@@ -41,14 +41,14 @@ const CURSOR = /^([\da-f]{12})-(\d{1,15})$/;
 const EVENTS_PER_READ = 64;
 const RULES: OptionRules = {
   after: [
-    (text) => text === null || (typeof text === 'string' && /^(?:now|[\da-f]{12}-\d{1,15})?$/.test(clean(text))),
+    (text) => text === null || (typeof text === 'string' && /^(?:now|[\da-f]{12}-\d{1,15})?$/.test(cleaned(text))),
     "the cursor of an event, or 'now'",
   ],
   signal: SIGNAL,
 };
 
-/** A cursor often comes back in a header or from a file. */
-function clean(text: string): string {
+/** A cursor or an id often comes back in a header or from a file. */
+export function cleaned(text: string): string {
   return text
     .trim()
     .toLowerCase()
@@ -78,7 +78,7 @@ async function* streamUntil(
   try {
     const at = currentScheduler();
     unregister = onStreamsClosed(at, () => ending.abort());
-    yield* stream(at, address, clean(options.after ?? ''), ending.signal);
+    yield* stream(at, address, cleaned(options.after ?? ''), ending.signal);
   } catch (error) {
     if (!ending.signal.aborted) throw error;
   } finally {

@@ -16,6 +16,7 @@ import { valueOf } from '../outcome.ts';
 import { argumentsDigestOf, KEY_DIGEST_LENGTH, keyDigestOf, keyRowIn } from '../storage/idempotency.ts';
 import { IDEMPOTENCY_KEYS, tagOf } from '../storage/row-keys.ts';
 import { channelAt } from './channel.ts';
+import { cleaned } from './events.ts';
 import { flushLogs } from './logs.ts';
 
 /** What `Actors.status` knows about a message. */
@@ -60,18 +61,21 @@ export function sentMessageOf(key: string, message: Message): SentMessage {
 /** @throws `invalid_value` */
 export function followedOf(type: string, operation: string, message: SentMessage): Followed {
   const { key, id: given } = Object(message) as SentMessage;
-  const id =
-    typeof given === 'string'
-      ? given
-          .trim()
-          .toLowerCase()
-          .replace(/^(["'])(.*)\1$/, '$2')
-      : '';
+  const id = typeof given === 'string' ? cleaned(given) : '';
   assertArgument(operation, 'message', ID.test(id), 'what a send with { follow: true } has returned, as { key, id }');
   assertActorKey(operation, key);
   const digests = Buffer.from(id, 'hex').toString('base64');
   const row = IDEMPOTENCY_KEYS + tagOf(key) + digests.slice(0, KEY_DIGEST_LENGTH);
   return { type, key, row, args: digests.slice(KEY_DIGEST_LENGTH, DIGESTS_LENGTH) };
+}
+
+/** The id under which a message is parked, also for a followed one. It is null if that has ended. */
+export async function messageIdOf(at: Scheduler, type: string, { key, id }: SentMessage): Promise<string | null> {
+  if (!ID.test(cleaned(id))) return cleaned(id);
+  const followed = followedOf(type, type, { key, id });
+  const row = await channelAt(at, type).committed.get(shardOfActor(key), followed.row);
+  const { owner, args } = row === null ? {} : keyRowIn(row);
+  return args === followed.args ? (owner?.id ?? null) : null;
 }
 
 /** Rejects with a `StoreError`. */

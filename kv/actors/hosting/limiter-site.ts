@@ -48,6 +48,7 @@ export class LimiterSite implements LimiterHost {
   dropDeparted(): void {
     const { members } = this.#router;
     this.#withLimiter((limiter) => {
+      limiter.poll();
       for (const host of limiter.hosts.filter((one) => !members.has(one)))
         members
           .isAlive(host)

@@ -91,7 +91,7 @@ export class Limiter {
         [clockMs, limiter.#limits, limiter.#type.window] = [storedMs, limits, new RateWindow(window)];
       }
     }
-    limiter.#offsetMs = clockMs - host.at.env.now();
+    limiter.#offsetMs = clockMs - limiter.#nowMs;
     limiter.#expireAll();
     return limiter;
   }
@@ -135,8 +135,16 @@ export class Limiter {
     this.#allocate();
   }
 
+  /** Makes up for the timers that a jump of the clock has left behind. */
+  poll(): void {
+    if (!this.#host.isOpen() || !this.#host.at.env.skippedMs?.()) return;
+    this.#expireAll();
+    this.#allocate();
+  }
+
   get #nowMs(): number {
-    return this.#host.at.env.now() + this.#offsetMs;
+    const { env } = this.#host.at;
+    return env.now() + (env.skippedMs?.() ?? 0) + this.#offsetMs;
   }
 
   #loadClient([host, kind, number, held]: StoredClient): void {

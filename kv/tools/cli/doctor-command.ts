@@ -74,15 +74,22 @@ async function checkBackend(command: DoctorCommand, options: QuorateOptions, rep
       ...(instances.length === 0
         ? [ok('store', 'The store answers. No instance is running.')]
         : instances.flatMap(checkInstance)),
-      ...instances.flatMap(
-        ({ node, answer }) => answer?.waits.map((wait) => warning('store', `${node}: ${wait}`)) ?? [],
-      ),
+      ...checkWaits(instances, []),
     );
   }).catch((cause: unknown) => {
     const condition = (cause as QuorateError).details?.['condition'];
     if (condition !== 'store_missing' && condition !== 'store_outdated') throw cause;
     report(warning('store', (cause as Error).message));
   });
+}
+
+/** The reasons why instances are not healthy, except those that have been reported. */
+function checkWaits(instances: readonly InstanceReport[], reported: readonly string[]): Finding[] {
+  return instances.flatMap(({ node, answer }) =>
+    (answer?.waits ?? [])
+      .filter((wait) => !reported.includes(wait))
+      .map((wait) => warning('store', `${node}: ${wait}`)),
+  );
 }
 
 function checkInstance({ node, answer }: InstanceReport): Finding[] {
@@ -129,10 +136,9 @@ async function checkVoters(command: DoctorCommand, report: Report): Promise<void
       checkEncryption(connection.name, hostOf(connection.name), tlsOf(process.env).tls !== undefined, remedy),
       ...problems.waits.map((text) => (status.hasQuorum ? warning : error)('store', text)),
       ...problems.warnings.map((text) => warning('replication', text)),
-      ...(await askInstances(connection.node.scheduler, [...status.members, ...status.nonVoters])).flatMap(
-        checkInstance,
-      ),
     );
+    const instances = await askInstances(connection.node.scheduler, [...status.members, ...status.nonVoters]);
+    report(...instances.flatMap(checkInstance), ...checkWaits(instances, status.waits));
   } finally {
     await connection.stop();
   }

@@ -131,6 +131,7 @@ export class Incarnation {
       now: () => this.#now(),
       systemTime: () => machineTime() + clockwork.aheadMs,
       machineTime,
+      skippedMs: () => clockwork.aheadMs,
       random: () => random.precise(),
       randomBytes: (size) => Uint8Array.from({ length: size }, () => (size < NONCE_BYTES ? random : nonces).below(256)),
       setTimer: (delayMs, fn, unref = false) => this.#setTimer(delayMs, inContext(fn), unref || delayMs === 0 ? 0 : 1),

@@ -121,6 +121,21 @@ test('skipping 40 days runs each timer and each delayed message at its own time'
     );
   }));
 
+test('the time that is skipped between timers counts toward a rate', () =>
+  simulateActors(
+    Billing,
+    { nodes: 1, actors: { rate: { limit: 1, perMs: 3_600_000 } } },
+    async ({ cluster, subjects }) => {
+      for (const days of [1, 2, 3])
+        await cluster.nodes[0].run(() => subjects.send('a', { delayMs: days * DAY_MS }).remind());
+      await cluster.advance(3.5 * DAY_MS, { skip: true });
+      assert.deepEqual(
+        runs.map(({ atMs }) => Math.round((cluster.now.getTime() - atMs) / 3_600_000)),
+        [60, 36, 12],
+      );
+    },
+  ));
+
 test("with skip: 'all', the timers run late and once, as after an outage", () =>
   simulateActors(Billing, { nodes: 1 }, async ({ cluster, subjects }) => {
     await cluster.nodes[0].run(() => subjects.send('b', { delayMs: DAY_MS }).remind());

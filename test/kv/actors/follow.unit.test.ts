@@ -102,6 +102,9 @@ test('the status has the error of a failed attempt, and the result rejects once 
     });
     await assert.rejects(reports.result(message), new RangeError('Negative'));
     assert.equal((await reports.status(message)).status, 'parked');
+    assert.equal(await reports.retry(message), true);
+    await assert.rejects(reports.result(message), new RangeError('Negative'));
+    assert.equal(runs.length, 4);
     assert.equal(await reports.cancel(message), true);
     assert.deepEqual([await reports.parked(), await reports.status(message)], [[], { status: 'canceled' }]);
   }));
