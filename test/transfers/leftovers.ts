@@ -1,5 +1,6 @@
 /** Finds the rows of an actor type that should have been deleted, or that disagree. It reads the store directly. */
 import { isDeepStrictEqual } from 'node:util';
+import { eventsIn } from '../../kv/actors/events/event-log.ts';
 import type { Grant } from '../../kv/actors/limits/exchange.ts';
 import { headIn, type Head } from '../../kv/actors/storage/head.ts';
 import {
@@ -93,8 +94,16 @@ class Audit {
     const { parked = 0, events: [, first, next] = ['', 0, 0], blockedBy, overdueId } = notes;
     const [inbox = 0, delayed = 0, tasks = 0] = mail === null ? [] : [mail[0][0], mail[1][0], mail[2][0]];
     const expected = { [QUEUES.inbox]: inbox, [QUEUES.delayed]: delayed, [QUEUES.tasks]: tasks, [PARKED]: parked };
-    for (const [kind, count] of Object.entries({ ...expected, [EVENTS]: next - first }))
+    for (const [kind, count] of Object.entries(expected))
       this.#compare(`the number of rows '${kind}' of ${key}`, this.take(kind + tag).length, count);
+    // A row counts for the events in it that are kept, and one without any counts as one too many.
+    const keptIn = (row: string): number =>
+      eventsIn(this.#rows.get(row) as string).filter(({ number }) => number >= first).length || 1;
+    this.#compare(
+      `the number of events of ${key}`,
+      this.take(EVENTS + tag).reduce((sum, row) => sum + keptIn(row), 0),
+      next - first,
+    );
     if (inbox + delayed + tasks + parked > 0) this.found.push(`${key} still holds a message`);
     if (notes.expiresMs !== undefined) this.take(IDEMPOTENCY_KEYS + tag);
     if (notes.rowWrites !== undefined) this.take(storagePrefix(tag, notes.generation ?? 0));

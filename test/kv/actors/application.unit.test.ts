@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Actor, actors } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
+import { isSoak } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { Counter, onOneNode, recordRun, runs, simulateActors } from './kit.ts';
 
@@ -109,17 +110,21 @@ class Billing extends Actor {
 }
 
 test('skipping 40 days runs each timer and each delayed message at its own time', () =>
-  simulateActors(Billing, { startsAt: '2025-01-01T12:00:00Z' }, async ({ cluster, subjects }) => {
-    const midnight = Date.parse('2025-01-02T00:00:00Z');
-    await cluster.nodes[0].run(() => subjects.send('a').bill(new Date(midnight)));
-    await cluster.nodes[0].run(() => subjects.send('b', { delayMs: midnight + 9.5 * DAY_MS - Date.now() }).remind());
-    await cluster.advance(40 * DAY_MS, { skip: true });
-    const seconds = runs.slice(1).map(({ atMs }) => Math.floor((atMs - midnight) / 1000));
-    assert.deepEqual(
-      seconds,
-      [...Array.from({ length: 40 }, (_, day) => day), 9.5].sort((a, b) => a - b).map((day) => day * 86_400),
-    );
-  }));
+  simulateActors(
+    Billing,
+    { nodes: isSoak ? 3 : 1, startsAt: '2025-01-01T12:00:00Z' },
+    async ({ cluster, subjects }) => {
+      const midnight = Date.parse('2025-01-02T00:00:00Z');
+      await cluster.nodes[0].run(() => subjects.send('a').bill(new Date(midnight)));
+      await cluster.nodes[0].run(() => subjects.send('b', { delayMs: midnight + 9.5 * DAY_MS - Date.now() }).remind());
+      await cluster.advance(40 * DAY_MS, { skip: true });
+      const seconds = runs.slice(1).map(({ atMs }) => Math.floor((atMs - midnight) / 1000));
+      assert.deepEqual(
+        seconds,
+        [...Array.from({ length: 40 }, (_, day) => day), 9.5].sort((a, b) => a - b).map((day) => day * 86_400),
+      );
+    },
+  ));
 
 test('the time that is skipped between timers counts toward a rate', () =>
   simulateActors(

@@ -39,7 +39,7 @@ export const JOB_CONTROLS: readonly ClusterControl[] = [
   ]),
   control('cancel-without-abort', 'a cancellation aborts the task that is running', CANCELS, [
     'messages/decisions',
-    'mail.running?.get(key)?.abort();',
+    'record.mail.running?.get(key)?.abort();',
     '',
   ]),
   control('ended-task-emits', 'a task stores no event after it has been removed', CANCELS, [
@@ -53,9 +53,9 @@ export const JOB_CONTROLS: readonly ClusterControl[] = [
     '',
   ]),
   control('cancels-running-message', 'a message that is running cannot be canceled', CANCELS, [
-    'hosting/repair',
-    ' || owner.id === runningId',
-    '',
+    'messages/decisions',
+    'all.has(runningId)',
+    'false',
   ]),
   control('progress-not-stored', 'the progress of a task commits with its events', CANCELS, [
     'messages/task-attempt',
