@@ -5,6 +5,7 @@ import { isName } from '../key.ts';
 import { Actor, methodsOf, type ActorClass, type ActorMigrations } from './actor.ts';
 import { CALL_MS_MAX } from './call.ts';
 import { TYPE_RULES, type ActorRate, type ActorsOptions } from './options.ts';
+import { RETENTION_MS } from './storage/idempotency.ts';
 
 type Options = ActorsOptions<string, Actor>;
 type AnyClass = ActorClass<Actor, never>;
@@ -63,7 +64,7 @@ export const DEFAULTS: Pick<Definition, Defaulted> = {
   retryMs: 1000,
   afterParking: 'wait',
   backlogMax: 10_000,
-  retentionMs: 7 * 24 * 3_600_000,
+  retentionMs: RETENTION_MS,
   eventsMax: 10_000,
 };
 

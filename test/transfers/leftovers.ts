@@ -1,7 +1,7 @@
 /** Finds the rows of an actor type that should have been deleted, or that disagree. It reads the store directly. */
 import { isDeepStrictEqual } from 'node:util';
 import { eventsIn } from '../../kv/actors/events/event-log.ts';
-import type { Grant } from '../../kv/actors/limits/exchange.ts';
+import type { Grant } from '../../kv/actors/permit-request.ts';
 import { headIn, type Head } from '../../kv/actors/storage/head.ts';
 import {
   actorOfHead,

@@ -5,7 +5,7 @@
  */
 import { FifoSet, type Timer } from '../../../runtime/internal.ts';
 import { textOfBytes } from '../../shards/bytes.ts';
-import type { Amount } from '../limits/exchange.ts';
+import type { Amount } from '../permit-request.ts';
 import { groupOfLane, isLimitedLane, limitedLaneOf } from '../limits/lanes.ts';
 import { Permit, Permits, type PermitsHost, type PermitUser } from '../limits/permits.ts';
 import type { Claim } from '../messages/claim.ts';

@@ -11,7 +11,7 @@ import type { ShardOwner } from '../../shards/shard-owner.ts';
 import type { Turns } from '../calls/turns.ts';
 import { capacityAt, type Capacity } from '../capacity.ts';
 import type { Definition } from '../definition.ts';
-import type { PermitRequest } from '../limits/exchange.ts';
+import type { PermitRequest } from '../permit-request.ts';
 import { lanesOf } from '../limits/lanes.ts';
 import type { Outgoing } from '../message.ts';
 import type { IntakeHost } from '../messages/intake.ts';

@@ -3,7 +3,7 @@ import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { ignoreStoreError } from '../../coordination/retry.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
-import type { Grant, PermitRequest } from '../limits/exchange.ts';
+import type { Grant, PermitRequest } from '../permit-request.ts';
 import { Limiter, type LimiterHost } from '../limits/limiter.ts';
 import type { Router } from '../routing/router.ts';
 import type { HostedShard } from './hosted-shard.ts';

@@ -12,7 +12,7 @@ import { callOf, PROBE, refused, REPAIR, RETRY, type ActorAnswer, type ActorCall
 import { capacityAt, type CallBudget } from '../capacity.ts';
 import { POLL_MS } from '../client/watch.ts';
 import { actorError } from '../error-messages.ts';
-import { LIMITER_SHARD, type PermitRequest } from '../limits/exchange.ts';
+import { LIMITER_SHARD, type PermitRequest } from '../permit-request.ts';
 import { returned } from '../outcome.ts';
 import { Batches, CHANGED, EMITTED, type Answer, type Exchanges, type Requests } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';

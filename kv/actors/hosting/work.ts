@@ -1,7 +1,7 @@
 /** The kinds of stored work that a host starts. Each has a schedule and a dispatcher. */
 import { sleep, type Scheduler } from '../../../runtime/internal.ts';
 import type { Definition } from '../definition.ts';
-import type { Amount } from '../limits/exchange.ts';
+import type { Amount } from '../permit-request.ts';
 import type { Claim } from '../messages/claim.ts';
 import { deliverMessages, MESSAGES_PER_STEP } from '../messages/deliverer.ts';
 import type { RecordStore } from '../storage/record-store.ts';

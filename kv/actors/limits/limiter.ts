@@ -10,7 +10,7 @@ import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
 import type { Limit, Limits } from '../definition.ts';
 import { LIMITER, tagOf } from '../storage/row-keys.ts';
-import type { Amount, Grant, Holding, PermitRequest } from './exchange.ts';
+import type { Amount, Grant, Holding, PermitRequest } from '../permit-request.ts';
 import { DRIFT, RateWindow, type StoredWindow } from './window.ts';
 
 export interface LimiterHost {

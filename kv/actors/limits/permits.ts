@@ -3,7 +3,7 @@ import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { Definition } from '../definition.ts';
 import type { Router } from '../routing/router.ts';
-import { LIMITER_SHARD, type Amount, type Grant, type Holding, type PermitRequest } from './exchange.ts';
+import { LIMITER_SHARD, type Amount, type Grant, type Holding, type PermitRequest } from '../permit-request.ts';
 
 export interface PermitsHost {
   readonly at: Scheduler;

@@ -4,7 +4,7 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Changes } from '../../shards/pages.ts';
 import type { ActorAnswer, SentCall } from '../call.ts';
-import type { Grant, PermitRequest } from '../limits/exchange.ts';
+import type { Grant, PermitRequest } from '../permit-request.ts';
 import type { Parcel } from '../message.ts';
 
 /** By kind, a request and its answer. */

@@ -56,6 +56,8 @@ export interface Retention {
 
 type Found = string | null | Promise<string | null>;
 
+/** The default of the option `retentionMs`. */
+export const RETENTION_MS: number = 7 * 24 * 3_600_000;
 export const KEY_DIGEST_LENGTH = 22;
 const PREFETCHED_MAX = 1000;
 

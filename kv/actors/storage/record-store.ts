@@ -7,8 +7,8 @@ import { rangeOfPrefix } from '../../order.ts';
 import { bytesOfText } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
-import { DEFAULTS } from '../definition.ts';
 import { encodeHead, headIn, stateVersionOf, type Lanes } from './head.ts';
+import { RETENTION_MS } from './idempotency.ts';
 import { ActorRecord, type RecordKeeper } from './record.ts';
 import { headKey, lanePrefix, shardKey, SHARDS } from './row-keys.ts';
 import { SCHEDULES, ShardRecord } from './shard-record.ts';
@@ -23,7 +23,7 @@ export interface RecordHost {
 }
 
 const NO_HOST: RecordHost = {
-  retentionMs: DEFAULTS.retentionMs,
+  retentionMs: RETENTION_MS,
   lanesOf: (record) => record.notes.lanes,
   onScheduled: () => undefined,
 };

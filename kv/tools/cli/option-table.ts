@@ -212,7 +212,7 @@ export const OPTIONS: readonly OptionRow[] = [
   },
   {
     name: 'force',
-    help: 'confirm destroy, erase, or --release, which takes one lease of the holder',
+    help: 'confirm destroy, erase or --release',
     commands: [...LIST, 'actors'],
   },
   { name: 'bucket', value: 'NAME', help: 'bucket of the keys (default: PaxosKV)', commands: ['keys'] },

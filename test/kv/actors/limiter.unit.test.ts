@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Limiter, type LimiterHost } from '../../../kv/actors/limits/limiter.ts';
-import type { PermitRequest } from '../../../kv/actors/limits/exchange.ts';
+import type { PermitRequest } from '../../../kv/actors/permit-request.ts';
 import { currentScheduler } from '../../../kv/calls/scheduler.ts';
 import { Actor } from '../../../kv/index.ts';
 import type { OwnedRows } from '../../../kv/shards/owned-rows.ts';

@@ -2,8 +2,8 @@
  * What a client of the limiter tells it, and what it gets. A _permit_ lets one actor run, and comes with a number of
  * _starts_, each of which lets one message or task begin.
  */
-import type { Pid } from '../../../runtime/index.ts';
-import type { Limits } from '../definition.ts';
+import type { Pid } from '../../runtime/index.ts';
+import type { Limits } from './definition.ts';
 
 export type Amount = [permits: number, starts: number];
 
