@@ -23,17 +23,22 @@ export function count(counts: Counts, kind: string): void {
 }
 
 /**
- * Makes each call several times, one after another, and returns the mean counts. They are rounded, because lease
- * renewals and polls add a few.
+ * Makes each call several times, one after another, and returns the median counts. Lease renewals, polls and
+ * sweeps add to those of a few calls.
  */
 export async function measureCalls(read: () => Counts): Promise<Record<string, Counts>> {
   await withLock('the first lock creates the lease', () => undefined);
   const measured: [string, Counts][] = [];
   for (const [name, call] of Object.entries(EVERYDAY_CALLS)) {
-    const before = { ...read() };
-    for (let i = 1; i <= TIMES; i++) await call(i);
-    const means = Object.entries(read()).map(([kind, n]) => [kind, Math.round((n - (before[kind] ?? 0)) / TIMES)]);
-    measured.push([name, Object.fromEntries(means.filter(([, mean]) => mean !== 0))]);
+    const totals = [{ ...read() }];
+    for (let i = 1; i <= TIMES; i++) totals.push(await call(i).then(() => ({ ...read() })));
+    const medianOf = (kind: string): number =>
+      totals
+        .slice(1)
+        .map((total, i) => (total[kind] ?? 0) - (totals[i]?.[kind] ?? 0))
+        .sort((a, b) => a - b)[TIMES / 2] as number;
+    const medians = Object.keys(read()).map((kind) => [kind, medianOf(kind)] as const);
+    measured.push([name, Object.fromEntries(medians.filter(([, median]) => median !== 0))]);
   }
   return Object.fromEntries(measured);
 }
