@@ -45,8 +45,9 @@ export class Mailboxes {
     }
   }
 
-  async *entriesOf(shard: number): AsyncGenerator<Entry, void> {
-    for (let range = rangeOfPrefix(sortable(shard)); ;) {
+  /** Null stands for all shards. */
+  async *entriesOf(shard: number | null): AsyncGenerator<Entry, void> {
+    for (let range = shard === null ? ALL_KEYS : rangeOfPrefix(sortable(shard)); ;) {
       const { rows, last } = await this.#table.page({ range, limit: ENTRIES_PER_PAGE });
       yield* rows;
       if (last === null) return;

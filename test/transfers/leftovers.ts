@@ -6,6 +6,8 @@ import { headIn, type Head } from '../../kv/actors/storage/head.ts';
 import {
   actorOfHead,
   EVENTS,
+  FAILING,
+  failingKey,
   HEADS,
   IDEMPOTENCY_KEYS,
   lanePrefix,
@@ -18,7 +20,7 @@ import {
   storagePrefix,
   tagOf,
 } from '../../kv/actors/storage/row-keys.ts';
-import { SCHEDULES, ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
+import { laneIn, SCHEDULES, ShardRecord, type Counts } from '../../kv/actors/storage/shard-record.ts';
 import type { Registers } from '../../kv/backends/registers.ts';
 import { shardOfActor } from '../../kv/coordination/placement/choice.ts';
 import { ALL_KEYS } from '../../kv/order.ts';
@@ -71,6 +73,7 @@ const describeRow = (key: string): string => `the row ${JSON.stringify(key)} is 
 interface Sums {
   readonly counts: Counts;
   readonly times: Map<string, number[][]>;
+  readonly backlogs: Map<string, number[]>;
 }
 
 class Audit {
@@ -89,7 +92,7 @@ class Audit {
     return [...this.rest].filter((key) => key.startsWith(prefix) && this.rest.delete(key));
   }
 
-  checkActor(key: string, { mail, notes, scheduled }: Head): void {
+  checkActor(key: string, { mail, notes, scheduled, timers }: Head): void {
     const [tag, shard] = [tagOf(key), shardOfActor(key)];
     const { parked = 0, events: [, first, next] = ['', 0, 0], blockedBy, overdueId } = notes;
     const [inbox = 0, delayed = 0, tasks = 0] = mail === null ? [] : [mail[0][0], mail[1][0], mail[2][0]];
@@ -105,6 +108,8 @@ class Audit {
       next - first,
     );
     if (inbox + delayed + tasks + parked > 0) this.found.push(`${key} still holds a message`);
+    if (inbox + tasks > 0) this.take(`${FAILING}${tag}m`);
+    for (const { name, failures } of timers) if (failures > 0) this.rest.delete(failingKey(tag, 'timer', name));
     if (notes.expiresMs !== undefined) this.take(IDEMPOTENCY_KEYS + tag);
     if (notes.rowWrites !== undefined) this.take(storagePrefix(tag, notes.generation ?? 0));
     if (notes.sweepMs !== undefined) this.take(STORAGE + tag);
@@ -112,6 +117,11 @@ class Audit {
     const sums = this.#sumsOf(shard);
     const counts = [inbox, tasks, Number(parked > 0), Number((blockedBy ?? overdueId) !== undefined)];
     for (const [i, count] of counts.entries()) (sums.counts[i] as number) += count;
+    for (const [kind, lane] of notes.lanes?.entries() ?? []) {
+      const backlog = sums.backlogs.get(lane) ?? [0, 0];
+      (backlog[kind] as number) += counts[kind] as number;
+      if (lane !== '' && counts[kind] !== 0) sums.backlogs.set(lane, backlog);
+    }
     for (const [schedule, dueMs] of scheduled.entries()) {
       if (dueMs === null) continue;
       const [inboxLane = '', tasksLane = ''] = notes.lanes ?? [];
@@ -127,15 +137,18 @@ class Audit {
   checkShard(shard: number, row: string | undefined): void {
     const record = new ShardRecord({} as OwnedRows, shard, row);
     const { counts, taken } = record;
-    for (const key of record.hadLanes ? this.take(lanePrefix(shard)) : [])
-      record.addLane(this.#rows.get(key) as string);
     const sums = this.#sumsOf(shard);
+    const lanes = (record.hadLanes ? this.take(lanePrefix(shard)) : []).map((key) => this.#rows.get(key) as string);
+    for (const lane of lanes) record.addLane(lane);
+    const backlogs = new Map(lanes.map(laneIn).map(([name, , , backlog]) => [name, backlog]));
+    for (const lane of new Set([...backlogs.keys(), ...sums.backlogs.keys()]))
+      this.#compare(`the backlog of lane ${lane} of shard ${shard}`, backlogs.get(lane), sums.backlogs.get(lane));
     this.shards.delete(shard);
     this.#compare(`the counts of shard ${shard}`, counts, sums.counts);
     this.#compare(`the taken entries of shard ${shard}`, [...taken], []);
     for (const lane of new Set([...record.lanes, ...sums.times.keys()])) {
       const place = lane === '' ? `shard ${shard}` : `lane ${lane} of shard ${shard}`;
-      if (lane !== '' && !sums.times.has(lane)) this.found.push(`the empty ${place} is left`);
+      if (lane !== '' && !sums.backlogs.has(lane)) this.found.push(`the empty ${place} is left`);
       for (const i of lane === '' ? Object.values(SCHEDULES) : [SCHEDULES.inbox, SCHEDULES.tasks]) {
         const { count = 0, dueMs = Infinity } = record.find(i, lane) ?? {};
         const times = sums.times.get(lane)?.[i] ?? [];
@@ -155,7 +168,7 @@ class Audit {
   }
 
   #sumsOf(shard: number): Sums {
-    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: new Map() };
+    const sums = this.shards.get(shard) ?? { counts: [0, 0, 0, 0], times: new Map(), backlogs: new Map() };
     this.shards.set(shard, sums);
     return sums;
   }

@@ -26,8 +26,12 @@ export class Activations {
     return this.#active.size;
   }
 
+  get all(): Activation[] {
+    return [...this.#active.values()];
+  }
+
   get pids(): Pid[] {
-    return [...this.#active.values()].flatMap(({ pid }) => pid ?? []);
+    return this.all.flatMap(({ pid }) => pid ?? []);
   }
 
   find(key: string): Activation | undefined {
@@ -35,7 +39,7 @@ export class Activations {
   }
 
   inShards(shards: ReadonlySet<HostedShard>): Activation[] {
-    return [...this.#active.values()].filter(({ shard }) => shards.has(shard));
+    return this.all.filter(({ shard }) => shards.has(shard));
   }
 
   use(store: RecordStore, shard: HostedShard, key: string, isNested: boolean, use: Use): void {

@@ -11,6 +11,7 @@ import type { ShardOwner } from '../../shards/shard-owner.ts';
 import type { Turns } from '../calls/turns.ts';
 import { capacityAt, type Capacity } from '../capacity.ts';
 import type { Definition } from '../definition.ts';
+import type { HostReport } from '../host-report.ts';
 import type { PermitRequest } from '../permit-request.ts';
 import { lanesOf } from '../limits/lanes.ts';
 import type { Outgoing } from '../message.ts';
@@ -98,6 +99,10 @@ export class Engine implements ActivationHost, DispatcherHost, RecordHost {
 
   get isMember(): boolean {
     return this.#host.hold.remainingMs() > 0;
+  }
+
+  get throttled(): HostReport['throttled'] {
+    return this.#limiter?.throttled ?? [];
   }
 
   lanesOf(record: ActorRecord): Lanes | undefined {

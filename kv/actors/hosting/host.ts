@@ -14,7 +14,7 @@ import { markInternal, sleepInProcess } from '../../servers/processes.ts';
 import type { Row } from '../../shards/pages.ts';
 import type { FollowedMap } from '../../shards/shard-map.ts';
 import { channelAt } from '../client/channel.ts';
-import { isRequests, type Exchanges } from '../routing/link.ts';
+import { isRequests } from '../routing/link.ts';
 import type { Router } from '../routing/router.ts';
 import type { ClassProfile } from '../state/profile.ts';
 import { answerAsSupervisor, hostInfo } from './inspection.ts';
@@ -139,10 +139,6 @@ class Host implements PlacedHost, ServingHost {
   onCommit(changes: readonly Row<string | null>[]): void {
     this.#server.onCommit(changes);
     this.metrics.tellSoon();
-  }
-
-  onParkedCounts(counts: Exchanges['parked'][0]): void {
-    this.metrics.onParkedCounts(counts);
   }
 
   #join(version: number): Promise<LockHold | null> {

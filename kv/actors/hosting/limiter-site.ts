@@ -3,6 +3,7 @@ import type { Pid } from '../../../runtime/index.ts';
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { ignoreStoreError } from '../../coordination/retry.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
+import type { HostReport } from '../host-report.ts';
 import type { Grant, PermitRequest } from '../permit-request.ts';
 import { Limiter, type LimiterHost } from '../limits/limiter.ts';
 import type { Router } from '../routing/router.ts';
@@ -16,13 +17,19 @@ export class LimiterSite implements LimiterHost {
   readonly shard: HostedShard;
   readonly #router: Router;
   readonly #loaded: Promise<Limiter>;
+  #limiter: Limiter | null = null;
 
   constructor(at: Scheduler, router: Router, rows: OwnedRows, shard: HostedShard) {
     this.at = at;
     this.#router = router;
     this.rows = rows;
     this.shard = shard;
-    shard.track((this.#loaded = Limiter.load(this)), () => this.dropDeparted());
+    this.#loaded = Limiter.load(this).then((limiter) => (this.#limiter = limiter));
+    shard.track(this.#loaded, () => this.dropDeparted());
+  }
+
+  get throttled(): HostReport['throttled'] {
+    return (this.isOpen() ? this.#limiter?.throttled : null) ?? [];
   }
 
   isOpen(): boolean {

@@ -23,7 +23,9 @@ import { EVENTS } from '../storage/row-keys.ts';
 import type { Activation } from './activation.ts';
 import type { Engine } from './engine.ts';
 import type { HostedShard } from './hosted-shard.ts';
+import type { HostMetrics } from './metrics.ts';
 import type { Placement } from './placement.ts';
+import { reportOf } from './report.ts';
 
 export interface ServingHost {
   readonly at: Scheduler;
@@ -33,7 +35,7 @@ export interface ServingHost {
   readonly profile: ClassProfile;
   readonly placement: Placement;
   readonly isStopping: boolean;
-  onParkedCounts(counts: Exchanges['parked'][0]): void;
+  readonly metrics: HostMetrics;
 }
 
 type Followers = Map<string, Map<string, Pid>>;
@@ -65,12 +67,13 @@ export class RequestServer {
       else if (kind === 'permits') this.#onPermits(body, answer);
       else if (kind === 'offer') answer((this.#host.placement.engine?.onOffer(body), true));
       else if (kind === 'flush') this.#onFlush(body, answer);
+      else if (kind === 'report') answer(reportOf(this.#host.placement.engine, this.#host.metrics.current, body));
       else if (kind === 'map')
         void this.#host.router.map
           .read()
           .catch(ignoreStoreError)
           .then((map) => answer(map !== undefined));
-      else answer((this.#host.onParkedCounts(body), true));
+      else answer((this.#host.metrics.onParkedCounts(body), true));
     }
   }
 

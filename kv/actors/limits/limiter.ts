@@ -9,6 +9,7 @@ import { bytesOfText } from '../../shards/bytes.ts';
 import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { scanRows } from '../../shards/pages.ts';
 import type { Limit, Limits } from '../definition.ts';
+import type { HostReport, LimitName } from '../host-report.ts';
 import { LIMITER, tagOf } from '../storage/row-keys.ts';
 import type { Amount, Grant, Holding, PermitRequest } from '../permit-request.ts';
 import { DRIFT, RateWindow, type StoredWindow } from './window.ts';
@@ -98,6 +99,18 @@ export class Limiter {
 
   get hosts(): Pid[] {
     return Array.from(this.#clients.values(), ({ host }) => host);
+  }
+
+  /** The groups that want a permit, each with the limit that it has reached. */
+  get throttled(): HostReport['throttled'] {
+    const reached = (usage: Usage, rate: LimitName, concurrency: LimitName): LimitName | null =>
+      this.#hasRoom(usage) ? null : this.#startsLeft(usage) > 0 ? concurrency : rate;
+    const ofType = reached(this.#type, 'rate', 'globalConcurrency');
+    const shares = [...this.#clients.values()].flatMap((client) => [...client.shares.values()]);
+    return [...new Set(shares.filter(({ wanted }) => wanted[0] > 0).map(({ group }) => group))].flatMap((group) => {
+      const limit = reached(group, 'groupRate', 'groupConcurrency') ?? ofType;
+      return limit === null ? [] : [[group.name, limit] as const];
+    });
   }
 
   /** The grants may be sent when all rows so far are durable. Null asks for a request that is whole. */

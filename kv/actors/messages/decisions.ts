@@ -4,6 +4,7 @@ import { scanRows } from '../../shards/pages.ts';
 import { encodeMessage, messageIn, type Message } from '../message.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import type { RowQueue } from '../storage/row-queue.ts';
+import { unlistAsFailing } from './failing.ts';
 import { parkedIn } from './parked.ts';
 
 /** The changes that can be made to one message. `touch` must follow. */
@@ -91,6 +92,7 @@ function removeQueued(record: ActorRecord, queue: RowQueue, key: string, message
   record.keys.report(message, 'canceled');
   if (queue === record.mail.inbox && message.retryMs !== undefined) delete record.notes.retryMs;
   withdrawReport(record, message.id);
+  unlistAsFailing(record, message);
 }
 
 /** Deletes the row that reports a message which waits for a deploy. */

@@ -7,6 +7,7 @@ import { failureCodeOf, hasReturned, type Outcome } from '../outcome.ts';
 import type { Queued } from '../storage/row-queue.ts';
 import { permitFor, runOf, type Claim } from './claim.ts';
 import { withdrawReport } from './decisions.ts';
+import { unlistAsFailing } from './failing.ts';
 import { onFailure, type Failure, type FailingActor } from './failures.ts';
 import { crashOutcome, type Quarantine, type WorkingShard } from './quarantine.ts';
 
@@ -129,8 +130,9 @@ function finish(actor: Receiver, key: string, message: Message, end: Failure): v
   // With `too_old`, the key has been used, and only its result is gone.
   const isDone = hasReturned(end.outcome) || failureCodeOf(end.outcome) === 'too_old';
   const next = isDone ? null : onFailure(actor, message, end, true);
-  if (next === null) record.mail.inbox.remove(key);
-  else holdUntil(actor, key, next, next.retryMs);
+  if (next !== null) return holdUntil(actor, key, next, next.retryMs);
+  record.mail.inbox.remove(key);
+  unlistAsFailing(record, message);
 }
 
 /** Makes all later messages wait for this one. */

@@ -5,7 +5,7 @@ import { labelOf } from '../address.ts';
 import { actorError } from '../error-messages.ts';
 import { failed } from '../outcome.ts';
 import type { ActorRecord } from '../storage/record.ts';
-import { EVENTS, IDEMPOTENCY_KEYS, STORAGE } from '../storage/row-keys.ts';
+import { EVENTS, FAILING, IDEMPOTENCY_KEYS, STORAGE } from '../storage/row-keys.ts';
 
 /** An erasure that has not ended by then, for example because its host has crashed, has its actor loaded again. */
 export const ERASE_MS = 10_000;
@@ -40,6 +40,7 @@ export async function finishErasure(record: ActorRecord, type: string): Promise<
     ...[mail.inbox, mail.delayed, mail.tasks].map((queue) => remove(queue.prefix, (key) => queue.remove(key))),
     remove(parked, (key) => record.unpark(key.slice(parked.length))),
     remove(IDEMPOTENCY_KEYS + tag, (key) => keys.remove(key)),
+    remove(FAILING + tag),
     remove(EVENTS + tag),
     remove(STORAGE + tag),
   ]);

@@ -11,6 +11,7 @@ import { failureCodeOf, failureOf, valueOf, type Outcome } from '../outcome.ts';
 import { tryEncode } from '../state/snapshot.ts';
 import type { StoredRun } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
+import { listAsFailing } from './failing.ts';
 import { describeParked, park, type ParkedRow } from './parked.ts';
 import { attemptsAfter } from './quarantine.ts';
 
@@ -109,7 +110,9 @@ export function onFailure(actor: FailingActor, message: Message, failure: Failur
   const delayMs = isLast ? 'park' : pauseAfter(actor, failure, failed, definition.retryMs);
   if (delayMs !== 'park') {
     log(at, { code: 'actor_message_failed', ...fields, retryMs: delayMs, stack });
-    return retried({ ...failed, retryMs: nowMs + delayMs }, outcome);
+    const [{ id, method }, retryMs] = [message, nowMs + delayMs];
+    listAsFailing(record, { kind: 'message', id, method, error: detail, attempts, retryMs });
+    return retried({ ...failed, retryMs }, outcome);
   }
   // A message that reuses a key is most likely a duplicate, on which no later message depends.
   const isBlocking = isOrdered && definition.afterParking === 'wait' && code !== 'key_reused';

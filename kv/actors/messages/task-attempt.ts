@@ -11,6 +11,8 @@ import type { Receiver } from './deliverer.ts';
 export class TaskAttempt implements RunningTask {
   /** The task as its row has it, except for a start that the quarantine has recorded. */
   message: Message;
+  /** A system time. */
+  readonly startedMs: number;
   readonly #actor: Receiver;
   readonly #row: string;
   readonly #starts: number | undefined;
@@ -23,6 +25,7 @@ export class TaskAttempt implements RunningTask {
     this.#actor = actor;
     this.#row = row;
     this.message = message;
+    this.startedMs = actor.at.env.systemTime();
     this.#starts = starts;
     abortWith(removed, this.#ended);
   }

@@ -7,6 +7,7 @@ import { hasReturned, type Outcome } from '../outcome.ts';
 import { permitFor, runOf, type Claim } from './claim.ts';
 import { withdrawReport } from './decisions.ts';
 import type { Receiver } from './deliverer.ts';
+import { unlistAsFailing } from './failing.ts';
 import { onFailure, type Failure } from './failures.ts';
 import { crashOutcome } from './quarantine.ts';
 import { TaskAttempt } from './task-attempt.ts';
@@ -23,6 +24,8 @@ interface Started {
 const RUNNING_MAX = 16;
 
 export class Tasks {
+  /** Those whose methods are running. */
+  readonly attempts: Set<TaskAttempt> = new Set();
   readonly #actor: Receiver & ReadActor;
   readonly #onDue: () => void;
   readonly #running = new Map<string, AbortController>();
@@ -97,7 +100,9 @@ export class Tasks {
     if (!definition.readOnly.has(task.method)) return this.#inTurn(started, () => this.#runAsMessage(started));
     const attempt = new TaskAttempt(actor, key, task, starts, removed);
     const run = runOf(actor, task, permit, attempt);
+    this.attempts.add(attempt);
     const outcome = await runReader(actor, runner.invocationOf(task, run), attempt.signal);
+    this.attempts.delete(attempt);
     permit?.release();
     return this.#inTurn(started, () => {
       if (hasReturned(outcome)) record.keys.complete(task, outcome);
@@ -127,6 +132,7 @@ export class Tasks {
     record.mail.tasks.remove(key);
     record.touch();
     const next = hasReturned(end.outcome) ? null : onFailure(this.#actor, task, end, false);
-    if (next !== null) record.addTo(record.mail.tasks, next.retryMs, encodeMessage(next));
+    if (next === null) unlistAsFailing(record, task);
+    else record.addTo(record.mail.tasks, next.retryMs, encodeMessage(next));
   }
 }

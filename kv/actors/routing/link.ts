@@ -4,6 +4,7 @@ import type { Scheduler } from '../../../runtime/internal.ts';
 import type { ChangesRequest } from '../../shards/committed-rows.ts';
 import type { Changes } from '../../shards/pages.ts';
 import type { ActorAnswer, SentCall } from '../call.ts';
+import type { HostReport } from '../host-report.ts';
 import type { Grant, PermitRequest } from '../permit-request.ts';
 import type { Parcel } from '../message.ts';
 
@@ -23,6 +24,8 @@ export interface Exchanges {
   flush: readonly [readonly [log: number, mustClear: boolean], boolean];
   /** Asks a host to read the map, which has changed. */
   map: readonly [null, boolean];
+  /** An operator asks what a host is doing, or what one of its actors is. */
+  report: readonly [key: string | null, HostReport];
   /** A host tells another how many of its actors have parked messages, and how many are blocked. */
   parked: readonly [readonly [host: Pid, parked: number, blocked: number], true];
 }

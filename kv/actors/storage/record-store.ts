@@ -22,6 +22,9 @@ export interface RecordHost {
   onScheduled(schedule: number, shard: ShardRecord, lane: string): void;
 }
 
+/** The positions of messages and tasks in `Lanes`, `Counts` and `Backlog`. */
+const KINDS = [0, 1] as const;
+
 const NO_HOST: RecordHost = {
   retentionMs: RETENTION_MS,
   lanesOf: (record) => record.notes.lanes,
@@ -112,6 +115,13 @@ export class RecordStore implements RecordKeeper {
       if (dueMs === null) continue;
       shard.change(i, to).add(dueMs, record.tag, bytesOfText(record.key));
       this.#host.onScheduled(i, shard, to);
+    }
+    for (const kind of (lanes ?? record.notes.lanes) === undefined ? [] : KINDS) {
+      const [from = '', to = ''] = [record.notes.lanes?.[kind], lanes?.[kind]];
+      if (from === to && counted[kind] === counts[kind]) continue;
+      isChanged = true;
+      shard.addToBacklog(from, kind, -counted[kind]);
+      shard.addToBacklog(to, kind, counts[kind]);
     }
     if (lanes !== undefined) record.notes.lanes = lanes;
     else if (record.notes.lanes !== undefined) delete record.notes.lanes;

@@ -4,7 +4,7 @@ import type { OwnedRows } from '../../shards/owned-rows.ts';
 import { exists, type ActorTimer, type Head, type Notes, type StateLayout } from './head.ts';
 import { IdempotencyKeys, type Retention } from './idempotency.ts';
 import { ResultLog, SESSION_MS } from './results.ts';
-import { PARKED, QUEUES, tagOf } from './row-keys.ts';
+import { failingKey, PARKED, QUEUES, tagOf } from './row-keys.ts';
 import { RowQueue, type Queued } from './row-queue.ts';
 import type { Counts, ShardRecord } from './shard-record.ts';
 
@@ -27,6 +27,7 @@ const LOADED_MAX = 256;
 const TASKS_MAX = 1000;
 const UNSCHEDULED: Head['scheduled'] = [null, null, null, null, null];
 
+const isFailing = ({ failures, parkedId }: ActorTimer): boolean => failures > 0 && parkedId === undefined;
 const orNull = (ms: number): number | null => (ms === Infinity ? null : Math.max(0, Math.ceil(ms)));
 
 export class ActorRecord {
@@ -102,10 +103,14 @@ export class ActorRecord {
     return this.#timers;
   }
 
-  /** A timer that is gone is no longer listed among the parked messages. */
+  /** A timer that is gone is no longer listed as parked or failing. */
   set timers(timers: readonly ActorTimer[]) {
-    for (const { parkedId } of this.#timers)
+    for (const old of this.#timers) {
+      const { name, parkedId } = old;
       if (parkedId !== undefined && !timers.some((timer) => timer.parkedId === parkedId)) this.unpark(parkedId);
+      if (isFailing(old) && !timers.some((timer) => timer.name === name && isFailing(timer)))
+        this.rows.set(failingKey(this.tag, 'timer', name), null);
+    }
     this.#timers = timers;
   }
 

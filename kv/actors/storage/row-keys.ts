@@ -5,7 +5,9 @@ import { bytesOfText, sortable, textOfBytes } from '../../shards/bytes.ts';
 /** The heads are in the order of the actors' keys, whatever their shards are. */
 export const HEADS = 'a';
 export const SHARDS = 's';
+export const LANES = 'g';
 export const PARKED = 'p';
+export const FAILING = 'f';
 /** The rows of a type's limiter, which belong to its first shard. */
 export const LIMITER = 'l';
 /** The progress of the migration from format 1 or 2. */
@@ -34,6 +36,10 @@ export function tagOf(key: string): string {
   return `~${createHash('sha256').update(bytes, 'latin1').digest('base64url')}`;
 }
 
+export function failingKey(tag: string, kind: 'message' | 'timer', id: string): string {
+  return FAILING + tag + kind.charAt(0) + tagOf(id);
+}
+
 export function shardKey(shard: number): string {
   return SHARDS + sortable(shard);
 }
@@ -52,7 +58,7 @@ export function schedulePrefix(schedule: number, shard: number, lane = ''): stri
 
 /** The rows that describe the lanes of a shard begin with this, followed by the tag of the lane. */
 export function lanePrefix(shard: number): string {
-  return `g${sortable(shard)}`;
+  return LANES + sortable(shard);
 }
 
 /** The outbox belongs to a log, and not to a shard. */

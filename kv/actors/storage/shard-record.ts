@@ -33,8 +33,15 @@ export type StoredShard = readonly [
   hasLanes?: boolean,
 ];
 
-type StoredLane = readonly [name: string, inbox: QueueSummary, tasks: QueueSummary];
-type Lane = readonly [inbox: RowQueue, tasks: RowQueue];
+/** The messages and the tasks of the actors in a lane, including those that wait for a retry or an operator. */
+export type Backlog = [messages: number, tasks: number];
+
+export type StoredLane = readonly [name: string, inbox: QueueSummary, tasks: QueueSummary, Backlog];
+type Lane = readonly [inbox: RowQueue, tasks: RowQueue, Backlog];
+
+export function laneIn(row: string): StoredLane {
+  return JSON.parse(textOfBytes(row)) as StoredLane;
+}
 
 const LOADED_MAX = 64;
 
@@ -53,7 +60,7 @@ export class ShardRecord {
   group = 0;
   readonly #rows: OwnedRows;
   readonly #schedules: readonly RowQueue[];
-  /** The lanes that have rows, without the default lane. */
+  /** The lanes that have a backlog, without the default lane. */
   readonly #lanes = new Map<string, Lane>();
   /** The lanes that have changed since the last save, and whether each is new. */
   readonly #changedLanes = new Map<string, boolean>();
@@ -77,8 +84,7 @@ export class ShardRecord {
   }
 
   addLane(row: string): void {
-    const [name, ...summaries] = JSON.parse(textOfBytes(row)) as StoredLane;
-    this.#addLane(name, summaries);
+    this.#addLane(...laneIn(row));
   }
 
   schedule(name: keyof typeof SCHEDULES): RowQueue {
@@ -89,7 +95,7 @@ export class ShardRecord {
     return this.lanes.map((lane) => this.find(SCHEDULES[name], lane) as RowQueue);
   }
 
-  /** Returns undefined if the lane has no rows. */
+  /** Returns undefined if the lane has no backlog. */
   find(schedule: number, lane: string): RowQueue | undefined {
     if (lane === '') return this.#schedules[schedule];
     const queues = this.#lanes.get(lane);
@@ -99,17 +105,24 @@ export class ShardRecord {
   /** Returns a queue that is about to be changed. */
   change(schedule: number, lane: string): RowQueue {
     if (lane !== '' && !this.#changedLanes.has(lane)) this.#changedLanes.set(lane, !this.#lanes.has(lane));
-    if (lane !== '' && !this.#lanes.has(lane)) this.#addLane(lane, []);
+    if (lane !== '' && !this.#lanes.has(lane)) this.#addLane(lane);
     return this.find(schedule, lane) as RowQueue;
+  }
+
+  /** Changes the backlog of a lane. That of the default lane is the rest of `counts`. */
+  addToBacklog(lane: string, kind: 0 | 1, amount: number): void {
+    if (lane === '' || amount === 0) return;
+    this.change(SCHEDULES.inbox, lane);
+    (this.#lanes.get(lane) as Lane)[2][kind] += amount;
   }
 
   save(): void {
     for (const [name, isNew] of this.#changedLanes) {
-      const [inbox, tasks] = this.#lanes.get(name) as Lane;
-      const isEmpty = inbox.count + tasks.count === 0;
+      const [inbox, tasks, backlog] = this.#lanes.get(name) as Lane;
+      const isEmpty = backlog[0] + backlog[1] === 0;
       const row = isEmpty
         ? null
-        : bytesOfText(JSON.stringify([name, inbox.summary, tasks.summary] satisfies StoredLane));
+        : bytesOfText(JSON.stringify([name, inbox.summary, tasks.summary, backlog] satisfies StoredLane));
       this.#rows.set(lanePrefix(this.number) + tagOf(name), row, isNew);
       // A read in flight would find the rows of the next queue with the same prefix.
       if (isEmpty && (inbox.isLoading || tasks.isLoading)) this.#changedLanes.set(name, false);
@@ -121,8 +134,12 @@ export class ShardRecord {
     this.#rows.set(shardKey(this.number), JSON.stringify(stored));
   }
 
-  #addLane(name: string, [inbox, tasks]: readonly QueueSummary[]): void {
-    this.#lanes.set(name, [this.#open(SCHEDULES.inbox, name, inbox), this.#open(SCHEDULES.tasks, name, tasks)]);
+  #addLane(name: string, inbox?: QueueSummary, tasks?: QueueSummary, backlog: Backlog = [0, 0]): void {
+    this.#lanes.set(name, [
+      this.#open(SCHEDULES.inbox, name, inbox),
+      this.#open(SCHEDULES.tasks, name, tasks),
+      backlog,
+    ]);
   }
 
   #open(schedule: number, lane: string, summary?: QueueSummary): RowQueue {

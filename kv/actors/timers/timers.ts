@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
 import type { Receiver } from '../messages/deliverer.ts';
+import { listAsFailing } from '../messages/failing.ts';
 import {
   awaitsDeploy,
   backoffMs,
@@ -87,7 +88,15 @@ function onFailure(actor: Receiver, timer: ActorTimer, failure: Failure): void {
   const next = change(record, timer, { ...changes, parkedId: undefined });
   const wasParked = timer.parkedId !== undefined && timer.isOverdue !== true;
   if (!isSuspended) log(at, { code: 'actor_timer_failed', ...fields, retryMs });
-  if (!(isStuck || isSuspended || wasParked || attempts >= definition.attemptsMax)) return;
+  if (!(isStuck || isSuspended || wasParked || attempts >= definition.attemptsMax))
+    return listAsFailing(record, {
+      kind: 'timer',
+      id: name,
+      method,
+      error: fields.detail,
+      attempts,
+      retryMs: next.dueMs,
+    });
   const parked = report(record, next, outcome, nowMs);
   if (!wasParked) react(actor, parked);
   if (!wasParked || isSuspended)

@@ -5,6 +5,7 @@ import { listRegisters, rangeOf, selectorOf, termIn } from '../../backends/regis
 import { aborted, StoreError } from '../../errors.ts';
 import { currentScheduler, refuseNoNode } from '../../calls/scheduler.ts';
 import { coordinationError } from '../error-messages.ts';
+import { withoutDeadRuns } from './dead-runs.ts';
 import { cronError } from './error-messages.ts';
 import { log } from '../log-messages.ts';
 import { retryUntilAvailable } from '../retry.ts';
@@ -210,12 +211,12 @@ async function remove(name: string): Promise<boolean> {
  */
 async function list(): Promise<ScheduleStatus[]> {
   const at = runningScheduler() ?? (await refuseNoNode());
-  const schedules: ScheduleStatus[] = [];
+  const records: ScheduleRecord[] = [];
   for await (const stored of listRegisters(registersAt(at), rangeOf(selectorOf('$cron', 'schedule')))) {
     const record = parseRecord(termIn(stored));
-    if (record !== null) schedules.push(statusOf(record));
+    if (record !== null) records.push(record);
   }
-  return schedules.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return (await withoutDeadRuns(at, records)).map(statusOf).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /**

@@ -39,6 +39,7 @@ export interface PastTick {
   /** The number of the last attempt, or 0 if the tick never started. */
   readonly attempt: number;
   readonly startedAt: Date | null;
+  /** For a run that has died, this is when that was noticed. */
   readonly endedAt: Date;
   /** The message of the error that the job threw, up to 500 characters, or null. */
   readonly error: string | null;

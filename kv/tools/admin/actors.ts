@@ -1,21 +1,17 @@
-/** What an operator can read of durable actors. It needs only the store. The functions reject with a `StoreError`. */
+/** What an operator can read of single actors, also while no host runs. The functions reject with a `StoreError`. */
 import type { Scheduler } from '../../../runtime/internal.ts';
 import type { Address } from '../../actors/address.ts';
 import { channelAt } from '../../actors/client/channel.ts';
 import { readEvents } from '../../actors/client/events.ts';
-import { storedTypes } from '../../actors/client/logs.ts';
 import { readHead } from '../../actors/client/stored-actors.ts';
 import { contentsEtagOf, etagOf } from '../../actors/hosting/repair.ts';
 import { messageIn, parcelsIn, type Message } from '../../actors/message.ts';
+import { listFailing } from '../../actors/messages/failing.ts';
 import { parkedIn } from '../../actors/messages/parked.ts';
-import { whenMigrated } from '../../actors/migration/gate.ts';
+import { failureOf } from '../../actors/outcome.ts';
 import { rowsBelow } from '../../actors/rows/storage.ts';
 import { exists, stateVersionOf, type ActorTimer, type Head } from '../../actors/storage/head.ts';
 import { PARKED, QUEUES, storagePrefix, tagOf } from '../../actors/storage/row-keys.ts';
-import { liveEntries } from '../../coordination/lock-server/client.ts';
-import type { LiveEntry } from '../../coordination/lock-server/messages.ts';
-import { lockKey } from '../../coordination/lock-server/queue.ts';
-import { listLocks } from '../../coordination/locks/query.ts';
 import { shardOfActor } from '../../coordination/placement/choice.ts';
 import { registersAt } from '../../coordination/registers.ts';
 import { decodeValue } from '../../key.ts';
@@ -23,19 +19,18 @@ import { ALL_KEYS, firstStringOf, rangeAfter, rangeOfPrefix, type SortKey } from
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { listRows as listFirstRows, scanRows, type RowSource } from '../../shards/pages.ts';
 import { ownerOf } from '../../shards/shard-map.ts';
-
-export interface ActorType {
-  readonly type: string;
-  /** The nodes that host it. */
-  readonly hosts: readonly string[];
-}
+import { askHosts, hostsOf } from './actor-types.ts';
 
 export interface InboxMessage {
   readonly id: string;
-  readonly status: 'parked' | 'retrying' | 'delayed' | 'task' | 'waiting';
+  readonly status: 'running' | 'parked' | 'retrying' | 'delayed' | 'task' | 'waiting';
   readonly method: string;
   readonly args: unknown;
   readonly dueMs: number | null;
+  /** The message of the latest error, or null. */
+  readonly error: string | null;
+  /** What a task has saved. */
+  readonly progress?: unknown;
 }
 
 export interface InspectedActor extends Address {
@@ -53,6 +48,7 @@ export interface InspectedActor extends Address {
   } | null;
   readonly timers: readonly (Pick<ActorTimer, 'name' | 'method' | 'dueMs' | 'firstDueMs' | 'failures'> & {
     readonly args: unknown;
+    readonly error: string | null;
   })[];
   readonly inbox: readonly InboxMessage[];
   /** Whether the inbox has more messages than those listed. */
@@ -67,19 +63,6 @@ export interface ActorRow {
 
 const INBOX_MAX = 100;
 
-export function hostsOf(at: Scheduler, type: string): Promise<readonly LiveEntry[]> {
-  return liveEntries(at, lockKey('actors', 'actors', type));
-}
-
-/** The types that have a host, or have been used. */
-export async function listActorTypes(at: Scheduler): Promise<ActorType[]> {
-  await whenMigrated(at);
-  const [locks, stored] = await Promise.all([listLocks('actors'), storedTypes(at)]);
-  const hosts = new Map(locks.map(({ key, holders }) => [key as string, holders]));
-  const types = new Set([...stored, ...hosts.keys()]);
-  return [...types].sort().map((type) => ({ type, hosts: hosts.get(type)?.map(({ node }) => node) ?? [] }));
-}
-
 /** Resolves to a function that names the node with the shard of an actor. */
 export async function locateActors(at: Scheduler, type: string): Promise<(key: string) => string | null> {
   const [hosts, map] = await Promise.all([hostsOf(at, type), channelAt(at, type).router.map.read()]);
@@ -88,12 +71,22 @@ export async function locateActors(at: Scheduler, type: string): Promise<(key: s
 }
 
 export async function inspectActor(at: Scheduler, address: Address): Promise<InspectedActor> {
-  const [nodeOf, head] = await Promise.all([locateActors(at, address.type), readHead(at, address)]);
-  const inbox = await inboxOf(at, address, head);
+  const { type, key } = address;
+  const [nodeOf, head, { reports }, errors] = await Promise.all([
+    locateActors(at, type),
+    readHead(at, address),
+    askHosts(at, type, key),
+    errorsOf(at, address),
+  ]);
+  const running = new Set(reports.flatMap(({ tasks, messageId }) => [messageId, ...tasks.map(({ id }) => id)]));
+  const inbox = (await inboxOf(at, address, head)).map((one): InboxMessage => {
+    const error = one.error ?? errors.get(`message ${one.id}`) ?? null;
+    return running.has(one.id) ? { ...one, error, status: 'running', dueMs: null } : { ...one, error };
+  });
   const { state = null, timers = [] } = head ?? {};
   return {
     ...address,
-    node: nodeOf(address.key),
+    node: nodeOf(key),
     exists: head !== null && exists(head),
     contentsEtag: head === null ? '' : contentsEtagOf(head),
     state:
@@ -102,7 +95,8 @@ export async function inspectActor(at: Scheduler, address: Address): Promise<Ins
         : { value: decodeValue(state), bytes: state.length, version: stateVersionOf(head), etag: etagOf(head) },
     timers: timers
       .map(({ name, method, args, dueMs, firstDueMs, failures }) => {
-        return { name, method, args: decodeValue(args), dueMs, firstDueMs, failures };
+        const error = errors.get(`timer ${name}`) ?? null;
+        return { name, method, args: decodeValue(args), dueMs, firstDueMs, failures, error };
       })
       .sort((a, b) => a.dueMs - b.dueMs),
     inbox: inbox.slice(0, INBOX_MAX),
@@ -140,11 +134,21 @@ function rowsOf(at: Scheduler, { type, key }: Address): RowSource {
   return { get: (row) => committed.get(shard, row), page: (query) => committed.page(shard, query) };
 }
 
+async function errorsOf(at: Scheduler, { type, key }: Address): Promise<Map<string, string>> {
+  const errors = new Map<string, string>();
+  for await (const { kind, id, error } of listFailing(channelAt(at, type).committed, key))
+    errors.set(`${kind} ${id}`, error);
+  return errors;
+}
+
 /** A message that moves on while the queues are read is listed once. */
 async function inboxOf(at: Scheduler, address: Address, head: Head | null): Promise<InboxMessage[]> {
   const inbox = new Map<string, InboxMessage>();
-  const add = ({ id, method, args }: Message, status: InboxMessage['status'], dueMs: number | null): void => {
-    if (!inbox.has(id)) inbox.set(id, { id, status, method, args: decodeValue(args), dueMs });
+  const add = (message: Message, status: InboxMessage['status'], dueMs: number | null, error?: string): void => {
+    const { id, method, args, progress } = message;
+    const saved = progress === undefined ? {} : { progress: decodeValue(progress) };
+    if (!inbox.has(id))
+      inbox.set(id, { id, status, method, args: decodeValue(args), dueMs, error: error ?? null, ...saved });
   };
   const first = async (letter: string): Promise<string[]> => {
     const query = { range: rangeOfPrefix(letter + tagOf(address.key)), limit: INBOX_MAX + 1 };
@@ -157,8 +161,10 @@ async function inboxOf(at: Scheduler, address: Address, head: Head | null): Prom
     queued?.map(messageIn).filter(({ retryMs }) => (retryMs !== undefined) === hasFailed),
   );
   for (const message of retrying ?? []) add(message, 'retrying', message.retryMs ?? null);
-  for (const row of parked ?? []) add(parkedIn(row).message, 'parked', null);
-  for (const task of tasks?.map(messageIn) ?? []) add(task, 'task', task.retryMs ?? task.sentMs);
+  for (const { message, outcome } of parked?.map(parkedIn) ?? [])
+    add(message, 'parked', null, failureOf(outcome).detail);
+  for (const task of tasks?.map(messageIn) ?? [])
+    add(task, task.attempts === undefined ? 'task' : 'retrying', task.retryMs ?? task.sentMs);
   for (const message of delayed?.map(messageIn) ?? []) add(message, 'delayed', message.sentMs);
   for (const message of waiting ?? []) add(message, 'waiting', null);
   for await (const [, { bytes }] of new Mailboxes(registersAt(at), address.type).entriesOf(shardOfActor(address.key))) {

@@ -38,16 +38,27 @@ function valid<T>(value: T, isValid: boolean): T {
   return value;
 }
 
+const DATE = /^(?<day>(?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/;
+
+/** `Date` would move a day that its month lacks into the next month. */
+function readDate(text: string): Date {
+  const day = DATE.exec(text)?.groups?.['day'] ?? '';
+  return valid(new Date(text), new Date(day).toISOString().startsWith(day) && !Number.isNaN(Date.parse(text)));
+}
+
+const isText = (json: unknown, pattern: RegExp): boolean => typeof json === 'string' && pattern.test(json);
+const isEntry = (json: unknown): boolean => Array.isArray(json) && json.length === 2;
+
+/** The conversions of JavaScript make a value out of almost any input, so each reader checks its own. */
 const READERS: Readonly<Record<string, (json: never) => unknown>> = {
-  $undefined: () => undefined,
-  $number: (text: string) => valid(Number(text), text === 'NaN' || !Number.isNaN(Number(text))),
-  $bigint: (text: string) => BigInt(text),
-  $date: (text: string) =>
-    valid(
-      new Date(text),
-      /^[+-]?\d+-\d\d-\d\d(?:T.*(?:Z|[+-]\d\d:\d\d))?$/.test(text) && !Number.isNaN(Date.parse(text)),
-    ),
-  $map: (entries: unknown[]) => new Map(entries.map(fromJson) as [unknown, unknown][]),
+  $undefined: (flag: unknown) => valid(undefined, flag === true),
+  $number: (text: string) => valid(Number(text), isText(text, /^(?:NaN|-?(?:Infinity|\d+(?:\.\d+)?(?:e[+-]?\d+)?))$/)),
+  $bigint: (text: string) => valid(BigInt(text), isText(text, /^-?\d+$/) || Number.isSafeInteger(text)),
+  $date: readDate,
+  $map(entries: unknown[]) {
+    const map = new Map(entries.map(fromJson) as [unknown, unknown][]);
+    return valid(map, entries.every(isEntry) && map.size === entries.length);
+  },
   $set: (items: unknown[]) => new Set(items.map(fromJson)),
   $term: (text: string) => (decodeValue(Buffer.from(text, 'base64').toString('latin1')) as [unknown])[0],
 };

@@ -22,7 +22,7 @@ import { registersAt } from '../../coordination/registers.ts';
 import { decodeValue } from '../../key.ts';
 import { Mailboxes } from '../../shards/mailboxes.ts';
 import { pause } from '../../waiting.ts';
-import { hostsOf } from './actors.ts';
+import { hostsOf } from './actor-types.ts';
 import { adminError } from './error-messages.ts';
 
 type OperatorRepair = Repair & { readonly by: string };

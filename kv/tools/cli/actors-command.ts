@@ -12,9 +12,11 @@ import { listParked, type ParkedMessage } from '../../actors/messages/parked.ts'
 import { EXISTS_BYTES, headIn, stateVersionOf, type Head } from '../../actors/storage/head.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
-import { hostsOf, inspectActor, listActorTypes, listRows, type InspectedActor } from '../admin/actors.ts';
+import { hostsOf, listActorTypes } from '../admin/actor-types.ts';
+import { inspectActor, listRows, type InspectedActor } from '../admin/actors.ts';
 import { asTyped, parseJson, parseTyped, toJson } from '../admin/json.ts';
 import { callActor, repairActor, replacement } from '../admin/repairs.ts';
+import { printFailing, printGroups, printTasks, printTypes, timeOf } from './actor-work.ts';
 import type { DataCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { withGuest } from './guest.ts';
@@ -23,19 +25,13 @@ import { printEach, printJson, printLines, printNotice } from './print.ts';
 type Action = (at: Scheduler, command: DataCommand, address: Address) => Promise<unknown>;
 
 const json = (value: unknown): string => JSON.stringify(toJson(value));
-const timeOf = (ms: number): string => new Date(ms).toISOString();
 const refused = (message: string): CommandError => new CommandError('refused', message);
 
 const ACTIONS: Readonly<Record<string, Action>> = {
-  async 'actors types'(at, command) {
-    const types = await listActorTypes(at);
-    if (command.json) printLines(types.map(json));
-    else if (types.length === 0) printNotice('There are no actors.');
-    else
-      printLines(
-        types.map(({ type, hosts }) => `${type}: ${hosts.length === 0 ? 'no host' : `hosted by ${hosts.join(', ')}`}`),
-      );
-  },
+  'actors types': printTypes,
+  'actors groups': printGroups,
+  'actors tasks': printTasks,
+  'actors failing': printFailing,
   'actors list': (at, { json: isJson, after, limit }, { type, key: prefix }) =>
     printEach(headsOf(at, type, { prefix, after }, EXISTS_BYTES), limit, ([key]) => (isJson ? json({ key }) : key)),
   'actors export': (at, { after, limit }, { type, key: prefix }) =>
@@ -80,6 +76,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
       'has changed since it was read, or has no state. Read it again with quorate actors show',
     );
   },
+  'actors cancel': (at, command, address) => decide(at, command, address, 'discard'),
   'actors destroy': (at, command, address) => repair(at, command, address, { kind: 'destroy' }, 'does not exist'),
   'actors erase': (at, command, address) => repair(at, command, address, { kind: 'erase' }, ''),
   'actors pause': (at, command, { type }) => pause(at, command, type, true),
@@ -87,9 +84,8 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   async 'parked list'(at, command) {
     const [type, key] = command.args;
     async function* all(): AsyncGenerator<ParkedMessage & { readonly type: string }> {
-      for (const one of type === undefined ? await listActorTypes(at) : [{ type }])
-        for await (const message of listParked(channelAt(at, one.type).committed, key))
-          yield { type: one.type, ...message };
+      for (const one of type === undefined ? await listActorTypes(at) : [type])
+        for await (const message of listParked(channelAt(at, one).committed, key)) yield { type: one, ...message };
     }
     const count = await printEach(all(), command.limit, (message) => {
       const error = messageOf(message.error);
@@ -99,15 +95,15 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     });
     if (count === 0 && !command.json) printNotice('There are no parked messages.');
   },
-  'parked retry': (at, command, address) => unpark(at, command, address, 'retry'),
-  'parked discard': (at, command, address) => unpark(at, command, address, 'discard'),
+  'parked retry': (at, command, address) => decide(at, command, address, 'retry'),
+  'parked discard': (at, command, address) => decide(at, command, address, 'discard'),
 };
 
 export function runActorsCommand(command: DataCommand): Promise<number> {
   const [type, key = ''] = command.args;
   return withGuest(command, async ({ node: { scheduler: at } }) => {
     assertActorKey('actors', key);
-    const types = type === undefined ? null : (await listActorTypes(at)).map((one) => one.type);
+    const types = type === undefined ? null : await listActorTypes(at);
     if (types?.includes(type as string) === false)
       throw refused(`There is no actor type ${type}. The types are: ${types.join(', ') || 'none'}.`);
     await ACTIONS[`${command.command} ${command.action}`]?.(at, command, { type: type ?? '', key });
@@ -134,7 +130,7 @@ async function pause(at: Scheduler, command: DataCommand, type: string, isPaused
   else printLines([`${isPaused ? 'Paused' : 'Resumed'} the messages, tasks and timers of ${type}.`]);
 }
 
-function unpark(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {
+function decide(at: Scheduler, command: DataCommand, address: Address, kind: 'retry' | 'discard'): Promise<void> {
   const id = (command.args[2] ?? '').trim().toLowerCase();
   return repair(at, command, address, { kind, id }, `has no ${kind === 'retry' ? 'parked ' : ''}message ${id}`);
 }
@@ -171,6 +167,7 @@ function userName(): string {
 }
 
 function describeActor({ type, key, node, state, timers, inbox, hasMoreInbox }: InspectedActor): string[] {
+  const part = (name: string, text: string | null): string => (text === null ? '' : `, ${name}: ${text}`);
   return [
     `${labelOf(type, key)}: ${node === null ? 'not hosted' : `hosted by ${node}`}`,
     ...(state === null
@@ -180,12 +177,14 @@ function describeActor({ type, key, node, state, timers, inbox, hasMoreInbox }: 
           ...JSON.stringify(toJson(state.value), null, 2).split('\n'),
         ]),
     ...timers.map(
-      ({ name, method, args, dueMs, failures }) =>
-        `timer ${name}: ${method} ${json(args)} at ${timeOf(dueMs)}${failures > 0 ? `, ${failures} failures` : ''}`,
+      ({ name, method, args, dueMs, failures, error }) =>
+        `timer ${name}: ${method} ${json(args)} at ${timeOf(dueMs)}${failures > 0 ? `, ${failures} failures` : ''}${part('error', error)}`,
     ),
     ...inbox.map(
-      ({ id, status, method, args, dueMs }) =>
-        `message ${id} (${status}${dueMs ? `, due ${timeOf(dueMs)}` : ''}): ${method} ${json(args)}`,
+      ({ id, status, method, args, dueMs, error, progress }) =>
+        `message ${id} (${status}${dueMs ? `, due ${timeOf(dueMs)}` : ''}): ${method} ${json(args)}` +
+        part('progress', progress === undefined ? null : json(progress)) +
+        part('error', error),
     ),
     ...(hasMoreInbox ? ['More messages follow.'] : []),
   ];

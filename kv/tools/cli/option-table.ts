@@ -282,7 +282,10 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
     delete: { form: 'KEY', help: 'deletes a key' },
   },
   actors: {
-    types: { form: '', help: 'lists the actor types and their hosts' },
+    types: { form: '', help: 'lists the actor types with their shards, backlogs and failures' },
+    groups: { form: 'TYPE', help: 'lists the backlogs by group, largest first', options: ['limit'] },
+    tasks: { form: 'TYPE', help: 'lists the running tasks with their progress' },
+    failing: { form: '[TYPE] [KEY]', help: 'lists the messages and timers that wait for a retry', options: ['limit'] },
     list: { form: 'TYPE [PREFIX]', help: 'lists the keys of the actors', options: ['after', 'limit'] },
     export: {
       form: 'TYPE [PREFIX]',
@@ -293,6 +296,7 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
     rows: { form: 'TYPE KEY', help: 'prints the rows of its storage', options: ['limit'] },
     call: { form: 'TYPE KEY METHOD [ARGUMENT...]', help: 'calls a method' },
     replace: { form: 'TYPE KEY JSON', help: 'replaces the state; - reads it from stdin', options: ['etag'] },
+    cancel: { form: 'TYPE KEY ID', help: 'deletes a message or task, and aborts it if it is running' },
     destroy: { form: 'TYPE KEY', help: 'deletes the state, rows and timers', options: ['force'] },
     erase: { form: 'TYPE KEY', help: 'also deletes its messages, events and results', options: ['force'] },
     pause: { form: 'TYPE', help: 'starts no further messages, tasks and timers' },
@@ -301,6 +305,6 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
   parked: {
     list: { form: '[TYPE] [KEY]', help: 'lists the parked messages with their errors', options: ['limit'] },
     retry: { form: 'TYPE KEY ID', help: 'gives a parked message all its attempts again' },
-    discard: { form: 'TYPE KEY ID', help: 'deletes a message, also one that is waiting or running' },
+    discard: { form: 'TYPE KEY ID', help: 'deletes a parked message' },
   },
 };

@@ -18,7 +18,7 @@ export function printJson(value: unknown): void {
 
 /** Prints a listing of any length with bounded memory, until its reader has gone. Resolves to the number of items. */
 export async function printEach<T>(
-  items: AsyncIterable<T>,
+  items: AsyncIterable<T> | Iterable<T>,
   limit: number,
   lineOf: (item: T) => string,
 ): Promise<number> {

@@ -2,7 +2,8 @@
 import { hostname } from 'node:os';
 import { Exit, isDown, tuple, type Self } from '../../../runtime/index.ts';
 import { innerOf, nameAtom, type Scheduler } from '../../../runtime/internal.ts';
-import { labelOf } from '../../actors/address.ts';
+import { labelOf, type Address } from '../../actors/address.ts';
+import { setPaused } from '../../actors/client/logs.ts';
 import type { Repair } from '../../actors/hosting/repair.ts';
 import { cron } from '../../coordination/cron/cron.ts';
 import { currentHolder, liveEntries } from '../../coordination/lock-server/client.ts';
@@ -11,6 +12,7 @@ import { forceRelease } from '../../coordination/locks/query.ts';
 import { askOrNull, MOVE } from '../../coordination/singletons/messages.ts';
 import { isCount, isString, listOf, union, type Shape } from '../../servers/shape.ts';
 import { within } from '../../waiting.ts';
+import { listActorTypes } from '../admin/actor-types.ts';
 import { parseJson } from '../admin/json.ts';
 import { repairActor, replacement } from '../admin/repairs.ts';
 import { addressOf } from './actors.ts';
@@ -38,6 +40,9 @@ export const isAction: Shape = union({
   run: { id: isString },
   replace: { ...ACTOR, etag: isString, json: isString },
   destroy: { ...ACTOR, etag: isString },
+  erase: ACTOR,
+  pause: { type: isString },
+  resume: { type: isString },
   retry: { ...ACTOR, message: isString },
   discard: { ...ACTOR, message: isString },
 });
@@ -56,6 +61,9 @@ export function runAction(context: ActionContext, action: Action): Promise<Actio
       return move(context.self, keyOfId(action.id), action.token);
     case 'run':
       return run(context, String(keyOfId(action.id)));
+    case 'pause':
+    case 'resume':
+      return pause(at, action.type, action.kind === 'pause');
     default:
       return repair(at, action);
   }
@@ -111,22 +119,39 @@ async function run(context: ActionContext, name: string): Promise<ActionResponse
   return refused(`The run of ${name} has ended as ${tick.outcome}${tick.error === null ? '.' : `: ${tick.error}`}`);
 }
 
+async function pause(at: Scheduler, type: string, isPaused: boolean): Promise<ActionResponse> {
+  if (!(await listActorTypes(at)).includes(type)) return refused(`There is no actor type ${type}.`);
+  await setPaused(at, type, isPaused);
+  return done(`${isPaused ? 'Paused' : 'Resumed'} the messages, tasks and timers of ${type}.`);
+}
+
 const REPAIRS: Readonly<Record<ActorAction['kind'], readonly [done: string, refused: string]>> = {
   replace: ['Replaced the state of', 'has changed since the editor was opened. Copy your text, and open it again'],
   destroy: ['Destroyed', 'has changed or no longer exists'],
+  erase: ['Erased', 'could not be erased'],
   retry: ['Queued the message again for', 'no longer has this parked message'],
-  discard: ['Discarded the message of', 'no longer has this parked message'],
+  discard: ['Discarded the message of', 'no longer has this message'],
 };
+
+function repairOf(address: Address, action: ActorAction): Repair {
+  switch (action.kind) {
+    case 'replace':
+      return replacement(address, parseJson(action.json), action.etag);
+    case 'destroy':
+      return { kind: 'destroy', etag: action.etag };
+    case 'erase':
+      return { kind: 'erase' };
+    default:
+      return { kind: action.kind, id: action.message };
+  }
+}
 
 async function repair(at: Scheduler, action: ActorAction): Promise<ActionResponse> {
   const address = addressOf(action.type, action.id);
-  const change: Repair =
-    action.kind === 'replace'
-      ? replacement(address, parseJson(action.json), action.etag)
-      : action.kind === 'destroy'
-        ? { kind: 'destroy', etag: action.etag }
-        : { kind: action.kind, id: action.message };
   const [label, [success, refusal]] = [labelOf(address.type, address.key), REPAIRS[action.kind]];
-  const isApplied = await repairActor(at, address, { ...change, by: `the dashboard on ${hostname()}` });
+  const isApplied = await repairActor(at, address, {
+    ...repairOf(address, action),
+    by: `the dashboard on ${hostname()}`,
+  });
   return isApplied ? done(`${success} ${label}.`) : refused(`Nothing was changed, because ${label} ${refusal}.`);
 }

@@ -1,17 +1,14 @@
-/** Durable actors for the dashboard, on the queries that the CLI uses too. */
-import { messageOf, type Scheduler } from '../../../runtime/internal.ts';
+/** Single actors for the dashboard, on the queries that the CLI uses too. */
+import type { Scheduler } from '../../../runtime/internal.ts';
 import { isActorKey, type Address } from '../../actors/address.ts';
-import { channelAt } from '../../actors/client/channel.ts';
 import { headsOf, readHead } from '../../actors/client/stored-actors.ts';
-import { listParked, type ParkedMessage } from '../../actors/messages/parked.ts';
 import { EXISTS_BYTES } from '../../actors/storage/head.ts';
 import { decodeValue } from '../../key.ts';
 import { inspectActor, latestEvents, listRows, locateActors } from '../admin/actors.ts';
 import { toJson } from '../admin/json.ts';
-import type { ListedActor, ObservedActor, ObservedParked, ObservedRow, Paged } from './api-types.ts';
-import { causesOf } from './event-log.ts';
+import type { ListedActor, ObservedActor, ObservedRow, Paged } from './api-types.ts';
 import { describeName, keyId, keyOfId } from './key-ids.ts';
-import { firstPage, PAGE_SIZE, searchPage, type Search } from './search.ts';
+import { firstPage, searchPage, type Search } from './search.ts';
 import { callOf, fullTextOf, lineOf } from './values.ts';
 
 const STATE_CHARACTERS = 100;
@@ -55,12 +52,20 @@ export async function observeActor(at: Scheduler, address: Address): Promise<Obs
       bytes: state.bytes,
       etag: state.etag,
     },
-    timers: timers.map(({ name, method, dueMs, failures }) => ({ name, method, dueAtMs: dueMs, failures })),
-    inbox: inbox.map(({ id, status, method, args, dueMs }) => ({
+    timers: timers.map(({ name, method, dueMs, failures, error }) => ({
+      name,
+      method,
+      dueAtMs: dueMs,
+      failures,
+      error,
+    })),
+    inbox: inbox.map(({ id, status, method, args, dueMs, error, progress }) => ({
       id,
       status,
       call: callOf(method, args),
       dueAtMs: dueMs,
+      error,
+      progress: progress === undefined ? null : lineOf(progress, STATE_CHARACTERS),
     })),
     hasMoreInbox,
     events: events.map(([number, event]) => ({ number, text: lineOf(event, ROW_CHARACTERS) })).toReversed(),
@@ -75,27 +80,4 @@ export async function observeRows(at: Scheduler, address: Address, cursor: strin
     return { id: idOf(position), collection, key: describeName(key), value: lineOf(value, ROW_CHARACTERS) };
   });
   return { shown: rows, next };
-}
-
-/** The cursor is the number of messages to skip. */
-export async function observeParked(at: Scheduler, type: string, cursor: string): Promise<Paged<ObservedParked>> {
-  const from = Number(cursor) || 0;
-  async function* rest(): AsyncGenerator<ParkedMessage> {
-    let position = 0;
-    for await (const message of listParked(channelAt(at, type).committed)) if (position++ >= from) yield message;
-  }
-  const { shown, next } = await firstPage(rest(), () => String(from + PAGE_SIZE));
-  const messages = shown.map(({ key, id, method, args, error, attempts, parkedAt, isBlocking }) => {
-    const actor = { id: keyId(key), key: describeName(key) };
-    return {
-      ...actor,
-      message: id,
-      call: callOf(method, args),
-      error: [messageOf(error), ...causesOf(error)].join('. Caused by: '),
-      attempts,
-      parkedAtMs: parkedAt.getTime(),
-      isBlocking,
-    };
-  });
-  return { shown: messages, next };
 }

@@ -40,15 +40,9 @@ export interface Departure {
   readonly how: 'stopped' | 'lost' | 'left';
 }
 
-/** One node's share of an actor type. */
+/** The calls, messages and timers of an actor type since the start of a node. */
 export interface ActorTypeReport {
   readonly type: string;
-  readonly activeActors: number;
-  readonly waitingMessages: number;
-  readonly oldestMessageMs: number;
-  /** This number covers all nodes. */
-  readonly parkedActors: number;
-  /** The calls, messages and timers since the start of the node. */
   readonly done: number;
   readonly failed: number;
 }
@@ -128,7 +122,7 @@ export interface NodeEvent {
   readonly times: number;
   readonly kind: 'crash' | 'child' | 'up' | 'down' | 'stall' | 'log';
   readonly isError: boolean;
-  /** The name of the node, process or thread that the event is about. */
+  /** The name of the node, process or thread that the event is about, or the code of a log line. */
   readonly subject: string;
   readonly text: string;
   /** The stack trace of a crash, innermost frame first. */
@@ -238,6 +232,7 @@ export interface Paged<T> {
 }
 
 export interface CoordinationResponse {
+  /** When the lists were read. */
   readonly nowAtMs: number;
   /** The position of the first item of each list, and the most items that a list shows. */
   readonly from: number;
@@ -251,15 +246,66 @@ export interface CoordinationResponse {
   readonly schedules: Listed<ObservedSchedule>;
 }
 
+export interface Count {
+  readonly count: number;
+  readonly hasMore: boolean;
+}
+
+/** See `TypeStatus` in admin/actor-types.ts. */
 export interface ObservedActorType {
   readonly type: string;
   readonly hosts: readonly string[];
+  readonly shards: Readonly<Record<string, number>>;
+  readonly isPaused: boolean;
+  readonly throttledBy: readonly string[];
+  readonly waitingMessages: Count;
+  readonly tasks: number;
+  readonly failing: Count;
+  readonly parked: Count;
+  readonly silentHosts: readonly string[];
+  readonly activeActors: number;
+  readonly runningTasks: number;
+  readonly oldestMessageMs: number;
 }
 
-export interface ListedActor {
-  readonly type: string;
+export interface ObservedGroup {
+  readonly group: string;
+  readonly messages: number;
+  readonly tasks: number;
+  readonly throttledBy: string | null;
+}
+
+export interface ActorName {
   readonly id: string;
   readonly key: string;
+}
+
+export interface ActorMessage extends ActorName {
+  /** The id of the message, or the name of a timer. */
+  readonly message: string;
+  readonly call: string;
+}
+
+export interface ObservedTask extends ActorMessage {
+  readonly node: string;
+  readonly attempt: number;
+  readonly startedAtMs: number;
+  readonly progress: string | null;
+}
+
+export interface TasksResponse extends Listed<ObservedTask> {
+  readonly unresponsive: readonly string[];
+}
+
+export interface ObservedFailing extends ActorMessage {
+  readonly kind: 'message' | 'timer';
+  readonly error: string;
+  readonly attempts: number;
+  readonly retryAtMs: number;
+}
+
+export interface ListedActor extends ActorName {
+  readonly type: string;
   /** The node that has its shard, whether or not the actor is in memory. Null while no node has it. */
   readonly node: string | null;
   /** The beginning of the committed state, or null if it is the initial one. */
@@ -285,12 +331,15 @@ export interface ObservedActor {
     readonly method: string;
     readonly dueAtMs: number;
     readonly failures: number;
+    readonly error: string | null;
   }[];
   readonly inbox: readonly {
     readonly id: string;
     readonly status: string;
     readonly call: string;
     readonly dueAtMs: number | null;
+    readonly error: string | null;
+    readonly progress: string | null;
   }[];
   readonly hasMoreInbox: boolean;
   /** The newest come first. */
@@ -304,12 +353,7 @@ export interface ObservedRow {
   readonly value: string;
 }
 
-export interface ObservedParked {
-  /** The id of the actor. */
-  readonly id: string;
-  readonly key: string;
-  readonly message: string;
-  readonly call: string;
+export interface ObservedParked extends ActorMessage {
   readonly error: string;
   readonly attempts: number;
   readonly parkedAtMs: number;
@@ -389,17 +433,19 @@ export interface TreesResponse {
   readonly nodes: readonly { readonly node: string; readonly trees: readonly Branch[] | null }[];
 }
 
-/** Each action names what the operator has seen, and is refused if that has changed. */
+/** An action that names what the operator has seen is refused if that has changed. */
 export type Action =
   | { readonly kind: 'stop'; readonly node: string; readonly id: string }
   | { readonly kind: 'release'; readonly id: string; readonly tokens: readonly number[] }
   | { readonly kind: 'move'; readonly id: string; readonly token: number }
   | { readonly kind: 'run'; readonly id: string }
+  | { readonly kind: 'pause' | 'resume'; readonly type: string }
   | ActorAction;
 
 export type ActorAction = { readonly type: string; readonly id: string } & (
   | { readonly kind: 'replace'; readonly etag: string; readonly json: string }
   | { readonly kind: 'destroy'; readonly etag: string }
+  | { readonly kind: 'erase' }
   | { readonly kind: 'retry' | 'discard'; readonly message: string }
 );
 

@@ -5,9 +5,9 @@ import { DURATIONS_MS } from '../../bucket/proposer/operation-counts.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
 import { StoreError } from '../../errors.ts';
 import { within } from '../../waiting.ts';
-import { listActorTypes } from '../admin/actors.ts';
 import { runAction, isAction } from './actions.ts';
-import { addressOf, findActors, observeActor, observeParked, observeRows } from './actors.ts';
+import { observeFailing, observeGroups, observeParked, observeTasks, observeTypes } from './actor-work.ts';
+import { addressOf, findActors, observeActor, observeRows } from './actors.ts';
 import { adviceFor } from './advice.ts';
 import type {
   Action,
@@ -20,13 +20,15 @@ import type {
   TreesResponse,
 } from './api-types.ts';
 import type { ProcessRows } from './processes.ts';
-import { Collector } from './collector.ts';
-import { QueryCache } from './query-cache.ts';
+import { Collector, type QueryResult } from './collector.ts';
+import { QueryCache, type Dated } from './query-cache.ts';
 import { findKeys, observeKey } from './keys.ts';
-import type { ProcessesQuery } from './reporter.ts';
+import type { ProcessesQuery, Query } from './reporter.ts';
 import { observeLock, pageOfWork, readWork } from './coordination.ts';
 import { mergeDepartures } from './roster.ts';
 import { ownStatus } from './store-status.ts';
+
+type Read<T> = (signal: AbortSignal) => Promise<T>;
 
 const CACHE_MS = 900;
 const STORE_MS = 8000;
@@ -46,8 +48,13 @@ export class DashboardApi {
     this.#cache = new QueryCache(node.scheduler.env, CACHE_MS);
   }
 
-  /** Handles `GET data/<path>`. Returns undefined for an unknown path. */
-  find(path: string, query: URLSearchParams): Promise<unknown> | undefined {
+  /** Handles `GET data/<path>`. Resolves to undefined for an unknown path. */
+  async find(path: string, query: URLSearchParams): Promise<{ value: unknown; ageMs: number } | undefined> {
+    const found = await this.#route(path, query);
+    return found && { value: found.value, ageMs: Math.round(this.#node.scheduler.env.now() - found.atMs) };
+  }
+
+  #route(path: string, query: URLSearchParams): Promise<Dated<unknown>> | undefined {
     const given = (name: string): string => query.get(name) ?? '';
     const [at, bucket, type, id] = [
       this.#node.scheduler,
@@ -56,33 +63,43 @@ export class DashboardApi {
       given('id'),
     ];
     const search = { find: given('find').trim().slice(0, FIND_MAX), cursor: given('cursor') };
-    const cached = <T>(read: (signal: AbortSignal) => Promise<T>, name = `${path} ${query.toString()}`): Promise<T> =>
+    const cached = <T>(read: Read<T>, name = `${path} ${query.toString()}`): Promise<Dated<T>> =>
       this.#cache.get(name, () => this.#read(read));
+    const fresh = async <T>(read: Read<T>, atMs = at.env.now()): Promise<Dated<T>> => ({
+      value: await this.#read(read),
+      atMs,
+    });
     switch (path) {
       case 'cluster':
         return this.#cluster(given('from') || this.#collector.first());
       case 'work':
-        return cached(() => readWork(at), path).then((work) =>
-          this.#read(() => pageOfWork(work, search.find, Math.max(0, Number(search.cursor) || 0), at.env.systemTime())),
+        return cached(() => readWork(at), path).then(({ value, atMs }) =>
+          fresh(() => pageOfWork(value, search.find, Math.max(0, Number(search.cursor) || 0)), atMs),
         );
       case 'lock':
-        return this.#read(() => observeLock(at, id));
+        return fresh(() => observeLock(at, id));
       case 'keys':
         return cached((signal) => findKeys(bucket, search, signal));
       case 'key':
-        return this.#read(() => observeKey(bucket, id));
+        return fresh(() => observeKey(bucket, id));
       case 'actor-types':
-        return cached(() => listActorTypes(at));
+        return cached(() => observeTypes(at));
       case 'actors':
         return cached((signal) => findActors(at, type, search, signal));
+      case 'failing':
+        return cached(() => observeFailing(at, type, search.cursor));
       case 'parked':
         return cached(() => observeParked(at, type, search.cursor));
+      case 'tasks':
+        return cached(() => observeTasks(at, type));
+      case 'groups':
+        return cached(() => observeGroups(at, type));
       case 'actor':
-        return this.#read(() => observeActor(at, addressOf(type, id)));
+        return fresh(() => observeActor(at, addressOf(type, id)));
       case 'rows':
-        return this.#read(() => observeRows(at, addressOf(type, id), search.cursor));
+        return fresh(() => observeRows(at, addressOf(type, id), search.cursor));
       case 'trees':
-        return this.#cache.get('trees', () => this.#trees(), 1);
+        return this.#trees();
       case 'processes':
         return this.#processes({
           kind: 'processes',
@@ -99,7 +116,10 @@ export class DashboardApi {
   /** Handles `POST do`. Resolves to null if the body is not a valid action. */
   async act(action: unknown): Promise<unknown> {
     if (!isAction(action)) return null;
-    const context = { nodes: () => this.#nodes(), process: (node: string, id: string) => this.#process(node, id) };
+    const context = {
+      nodes: async () => (await this.#nodes()).value,
+      process: async (node: string, id: string) => (await this.#process(node, id)).value,
+    };
     try {
       return await runProcess(this.#node.scheduler, (self) => runAction({ ...context, self }, action as Action));
     } finally {
@@ -108,7 +128,7 @@ export class DashboardApi {
   }
 
   /** Runs a query of the store. Rejects with a `StoreError`, also if the store is slow. */
-  #read<T>(read: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #read<T>(read: Read<T>): Promise<T> {
     return runProcess(this.#node.scheduler, async (self) => {
       const found = await within(read(self.signal), this.#node.scheduler.env, STORE_MS);
       if (found === null)
@@ -117,14 +137,13 @@ export class DashboardApi {
     });
   }
 
-  #nodes(): Promise<readonly ObservedNode[]> {
-    return this.#cache.get('cluster', () => this.#collector.poll(), 1);
+  #nodes(): Promise<Dated<readonly ObservedNode[]>> {
+    return this.#cache.get('cluster', () => this.#collector.poll(), 0);
   }
 
-  async #cluster(from: string): Promise<ClusterResponse> {
-    const nodes = (await this.#nodes()).filter(
-      ({ node, failure }) => node !== this.#node.name || failure !== 'no_reporter',
-    );
+  async #cluster(from: string): Promise<Dated<ClusterResponse>> {
+    const { value: polled, atMs } = await this.#nodes();
+    const nodes = polled.filter(({ node, failure }) => node !== this.#node.name || failure !== 'no_reporter');
     const nowAtMs = this.#node.scheduler.env.systemTime();
     // The selected node stays selected after a timeout, so that a short stall does not switch the view to another node.
     const isAvailable = nodes.some(
@@ -136,7 +155,7 @@ export class DashboardApi {
       ? await ownStatus(this.#node.scheduler).catch(() => null)
       : this.#collector.statusOf(seenFrom);
     const advice = adviceFor(status, nodes, nowAtMs);
-    return {
+    const value = {
       nowAtMs,
       seenFrom,
       status,
@@ -146,19 +165,26 @@ export class DashboardApi {
       mayAct: this.#mayAct,
       boundsMs: DURATIONS_MS,
     };
+    return { value, atMs };
   }
 
-  async #trees(): Promise<TreesResponse> {
-    const results = await this.#collector.askAll<readonly Branch[]>({ kind: 'trees' });
-    return { nodes: results.map(([node, answer]) => ({ node, trees: answer.ok ? answer.value : null })) };
+  /** The answers are as old as the oldest of them. */
+  async #askAll<T>(query: Query): Promise<Dated<readonly (readonly [node: string, QueryResult<T>])[]>> {
+    const { value } = await this.#cache.get(JSON.stringify(query), () => this.#collector.askAll<T>(query), 0);
+    const times = value.flatMap(([, answer]) => (answer.ok ? answer.atMs : []));
+    return { value, atMs: Math.min(this.#node.scheduler.env.now(), ...times) };
   }
 
-  async #processes(question: ProcessesQuery): Promise<ProcessesResponse> {
-    const results = await this.#cache.get(
-      `processes ${question.by} ${question.find}`,
-      () => this.#collector.askAll<ProcessRows>(question),
-      1,
-    );
+  async #trees(): Promise<Dated<TreesResponse>> {
+    const { value, atMs } = await this.#askAll<readonly Branch[]>({ kind: 'trees' });
+    return {
+      value: { nodes: value.map(([node, answer]) => ({ node, trees: answer.ok ? answer.value : null })) },
+      atMs,
+    };
+  }
+
+  async #processes(question: ProcessesQuery): Promise<Dated<ProcessesResponse>> {
+    const { value: results, atMs } = await this.#askAll<ProcessRows>(question);
     const found = results.flatMap(([, answer]) => (answer.ok ? [answer.value] : []));
     const weight = (one: ObservedProcess): number => (question.by === 'memory' ? one.bytes : one.mailbox);
     // Without a search term, only processes that have messages or state are listed.
@@ -166,19 +192,21 @@ export class DashboardApi {
     const rows = found
       .flatMap(({ rows: own }) => own.filter(isWanted))
       .sort((a, b) => weight(b) - weight(a) || b.bytes - a.bytes);
-    return {
+    const value = {
       total: found.reduce((sum, { total }) => sum + total, 0),
       shown: rows.slice(0, PROCESSES_MAX),
       unresponsive: results.flatMap(([node, answer]) => (answer.ok ? [] : [node])),
     };
+    return { value, atMs };
   }
 
-  /** Resolves to null if the process has exited. Rejects if its node is slow. */
-  async #process(node: string, id: string): Promise<ProcessResponse | null> {
-    if (!this.#collector.names.includes(node)) return null;
+  /** The value is null if the process has exited. Rejects if its node is slow. */
+  async #process(node: string, id: string): Promise<Dated<ProcessResponse | null>> {
+    const exited = { value: null, atMs: this.#node.scheduler.env.now() };
+    if (!this.#collector.names.includes(node)) return exited;
     const answer = await this.#collector.ask<ProcessResponse[]>(node, { kind: 'process', id: id.slice(0, FIND_MAX) });
     if (!answer.ok && answer.failure === 'timeout')
       throw new StoreError('timeout', 'not-applied', `${node} does not respond.`);
-    return answer.ok ? (answer.value[0] ?? null) : null;
+    return answer.ok ? { value: answer.value[0] ?? null, atMs: answer.atMs } : exited;
   }
 }

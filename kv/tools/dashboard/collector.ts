@@ -6,7 +6,8 @@ import { nameAtom, runProcess, tuple2, type Scheduler } from '../../../runtime/i
 import { CallError } from '../../../supervisors/index.ts';
 import { callServer } from '../../../supervisors/server/call.ts';
 import type { NodeReport, ObservedNode, StoreStatus } from './api-types.ts';
-import { REPORTER, type Query } from './reporter.ts';
+import type { Dated } from './query-cache.ts';
+import { REPORTER, type Query, type Reply } from './reporter.ts';
 
 /** The maximum number of nodes that are polled. */
 const NODES_MAX = 300;
@@ -16,8 +17,7 @@ const QUERY_TIMEOUT_MS = 4000;
 
 export type PollFailure = NonNullable<ObservedNode['failure']>;
 
-export type QueryResult<T> =
-  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly failure: PollFailure };
+export type QueryResult<T> = ({ readonly ok: true } & Dated<T>) | { readonly ok: false; readonly failure: PollFailure };
 
 interface LastReport {
   report: NodeReport;
@@ -47,8 +47,9 @@ export class Collector {
     const server = tuple2(REPORTER, nameAtom(node));
     const timeoutMs = query.kind === 'report' ? REPORT_TIMEOUT_MS : QUERY_TIMEOUT_MS;
     try {
-      const value = (await runProcess(this.#at, (self) => callServer(self, server, query, timeoutMs))) as T | null;
-      return value === null ? { ok: false, failure: 'timeout' } : { ok: true, value };
+      const reply = (await runProcess(this.#at, (self) => callServer(self, server, query, timeoutMs))) as Reply<T>;
+      if (reply === null) return { ok: false, failure: 'timeout' };
+      return { ok: true, value: reply.value, atMs: this.#at.env.now() - reply.ageMs };
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
       return { ok: false, failure: FAILURES[error.code] ?? 'timeout' };

@@ -20,6 +20,7 @@ import { matcher, PAGE_SIZE } from './search.ts';
 
 /** Everything that the store has, from which each request selects its page. */
 export interface Work {
+  readonly nowAtMs: number;
   readonly locks: readonly ObservedLock[];
   readonly singletons: readonly ObservedLock[];
   readonly elections: readonly ObservedLock[];
@@ -42,16 +43,12 @@ export async function readWork(at: Scheduler): Promise<Work> {
     list('actors'),
     cron.list(),
   ]);
-  return { locks, singletons, elections, actorTypes, schedules: schedules.map(observedSchedule) };
+  const nowAtMs = at.env.systemTime();
+  return { nowAtMs, locks, singletons, elections, actorTypes, schedules: schedules.map(observedSchedule) };
 }
 
 /** Selects the items whose name contains `find`, beginning with the one at position `from`. */
-export async function pageOfWork(
-  work: Work,
-  find: string,
-  from: number,
-  nowAtMs: number,
-): Promise<CoordinationResponse> {
+export async function pageOfWork(work: Work, find: string, from: number): Promise<CoordinationResponse> {
   const fits = matcher(find);
   const listed = <T extends { readonly name: string }>(all: readonly T[]): Listed<T> => {
     const found = all.filter(({ name }) => fits(name));
@@ -62,7 +59,7 @@ export async function pageOfWork(
     for (const { node } of holders) heldBy[node] = (heldBy[node] ?? 0) + 1;
   const leaders = listed(work.elections);
   return {
-    nowAtMs,
+    nowAtMs: work.nowAtMs,
     from,
     pageSize: PAGE_SIZE,
     waiting: work.locks.reduce((sum, { waiting }) => sum + waiting, 0),

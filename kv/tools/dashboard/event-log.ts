@@ -2,6 +2,7 @@
  * The recent events of a node: crashes, supervisor reports, stalls, connection changes and log lines. The log is kept
  * even while no dashboard is open, because an operator usually opens the dashboard after an incident.
  */
+import { isDeepStrictEqual } from 'node:util';
 import {
   crashChannel,
   longScheduleChannel,
@@ -16,7 +17,9 @@ import { explainReason, messageOf, subscribe } from '../../../runtime/internal.t
 import type { NodeEvent } from './api-types.ts';
 import { describeName } from './key-ids.ts';
 
-const EVENTS_MAX = 100;
+/** A flood of events pushes out only its own earlier events, or else those of its kind. */
+const SOURCE_MAX = 10;
+const KIND_MAX = 100;
 const TEXT_MAX = 300;
 const STACK_MAX = 12;
 const CAUSES_MAX = 4;
@@ -51,12 +54,16 @@ export class EventLog {
       text: cut(text),
       ...line,
     };
-    // A crash loop is counted, so that it does not push all other events out.
     const position = this.#events.findIndex((one) => isRepeat(event, one));
     const [earlier] = position < 0 ? [] : this.#events.splice(position, 1);
     // The event is cloned, because in V8 a slice of a string keeps the whole string in memory.
     this.#events.push(structuredClone({ ...event, atMs: this.#now(), times: 1 + (earlier?.times ?? 0) }));
-    if (this.#events.length > EVENTS_MAX) this.#events.shift();
+    this.#limit(SOURCE_MAX, (one) => hasSameSource(event, one));
+    this.#limit(KIND_MAX, ({ kind }) => kind === event.kind);
+  }
+
+  #limit(most: number, isCounted: (event: NodeEvent) => boolean): void {
+    if (this.#events.filter(isCounted).length > most) this.#events.splice(this.#events.findIndex(isCounted), 1);
   }
 
   /** Records events until the returned function is called. */
@@ -122,9 +129,16 @@ export class EventLog {
 
 const cut = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text);
 
+function hasSameSource(event: Omit<NodeEvent, 'atMs'>, other: NodeEvent): boolean {
+  const fields = ['kind', 'subject', 'supervisor', 'child'] as const;
+  return fields.every((name) => event[name] === other[name]) && isDeepStrictEqual(event.stack, other.stack);
+}
+
+/** A crash loop is counted instead of listed. */
 function isRepeat(event: Omit<NodeEvent, 'atMs'>, earlier: NodeEvent): boolean {
-  const fields = ['kind', 'subject', 'text', 'supervisor', 'child'] as const;
-  return (event.kind === 'crash' || event.kind === 'child') && fields.every((name) => event[name] === earlier[name]);
+  return (
+    (event.kind === 'crash' || event.kind === 'child') && event.text === earlier.text && hasSameSource(event, earlier)
+  );
 }
 
 export function causesOf(error: unknown, depth: number = CAUSES_MAX): string[] {

@@ -42,11 +42,14 @@ interface ProcessDetailQuery {
 }
 export type Query = ReportQuery | TreesQuery | ProcessesQuery | ProcessDetailQuery;
 
+/** Null if the query has failed or was refused. */
+export type Reply<T> = { readonly value: T; readonly ageMs: number } | null;
+
 type ReporterCall =
-  | Call<ReportQuery, NodeReport | null>
-  | Call<TreesQuery, readonly Branch[] | null>
-  | Call<ProcessesQuery, ProcessRows | null>
-  | Call<ProcessDetailQuery, readonly ProcessResponse[] | null>;
+  | Call<ReportQuery, Reply<NodeReport>>
+  | Call<TreesQuery, Reply<readonly Branch[]>>
+  | Call<ProcessesQuery, Reply<ProcessRows>>
+  | Call<ProcessDetailQuery, Reply<readonly ProcessResponse[]>>;
 
 const isOrder: Shape = (value) => value === 'mailbox' || value === 'memory';
 const isShort: Shape = (value) => isString(value) && (value as string).length <= FIND_MAX;
@@ -86,15 +89,17 @@ class Reporter extends StoreServer<null, ReporterCall, Greeting, ReporterArgs> {
     return Next.ok(null);
   }
 
-  /**
-   * Replies asynchronously, so that a slow query does not delay others. The reply is null if the query fails or is
-   * refused.
-   */
+  /** Replies asynchronously, so that a slow query does not delay others. */
   protected override onCall(query: Query, from: From<never>): CallResult<null, null> {
     const { self } = this;
-    const answer = (found: unknown): void => void (self.signal.aborted || replyTo(self, from as From, found));
-    const ttlFactor = query.kind === 'report' ? 1 : undefined;
-    this.#cache.get(keyOf(query), () => this.#find(query), ttlFactor).then(answer, () => answer(null));
+    const answer = (found: Reply<unknown>): void => void (self.signal.aborted || replyTo(self, from as From, found));
+    const ttlFactor = query.kind === 'report' ? 0 : undefined;
+    this.#cache
+      .get(keyOf(query), () => this.#find(query), ttlFactor)
+      .then(
+        ({ value, atMs }) => answer({ value, ageMs: innerOf(self).scheduler.env.now() - atMs }),
+        () => answer(null),
+      );
     return Next.noreply(null);
   }
 

@@ -5,6 +5,7 @@
  * Invariants:
  * - By default, the server listens on loopback, requires a token in the URL, and is read-only.
  * - Except for each node's event log, data is collected only when a browser requests it.
+ * - The header `age-ms` says how long ago the data of a response was true.
  * - The control characters of every string in a JSON response are escaped. All but whole values are truncated.
  */
 import { isUtf8 } from 'node:buffer';
@@ -156,9 +157,9 @@ async function serve(
   }
   const file = files[path === '' ? 'index.html' : path];
   if (typeof file === 'string') return sendFile(request, response, path === '' ? 'html' : path, file);
-  const found = path.startsWith('data/') ? answers.find(path.slice('data/'.length), query) : undefined;
+  const found = path.startsWith('data/') ? await answers.find(path.slice('data/'.length), query) : undefined;
   if (found === undefined) return respond(response, 404, 'text', 'Not found.\n');
-  respond(response, 200, 'json', JSON.stringify(await found, sanitize));
+  respond(response.setHeader('age-ms', found.ageMs), 200, 'json', JSON.stringify(found.value, sanitize));
 }
 
 function respondToError(response: ServerResponse, error: unknown): void {

@@ -65,7 +65,8 @@ export class DashboardService implements Observer {
   onLog([level, text, fields]: LogLine): void {
     if (fields.code === 'lease_expired') this.#roster?.onLeaseExpired(String(fields['peer']));
     // Quorum changes are skipped, because the dashboard's header shows the quorum.
-    if (!('hasQuorum' in fields)) this.#eventLog.add({ kind: 'log', subject: '', text, isError: level === 'error' });
+    if (!('hasQuorum' in fields))
+      this.#eventLog.add({ kind: 'log', subject: fields.code, text, isError: level === 'error' });
   }
 
   async serve(options: DashboardOptions): Promise<Dashboard> {
@@ -110,19 +111,11 @@ function nodeReport(metrics: Metrics, { reasons, ...moment }: ReportContext): No
 }
 
 function actorTypeReports({ actors, runs }: Metrics): ActorTypeReport[] {
-  return actors.map(({ type, activeActors, waitingMessages, oldestMessageMs, parkedActors }) => {
+  return actors.map(({ type }) => {
     const own = runs.filter(({ kind, name }) => kind !== 'cron' && name === type);
     const sum = (outcome: string): number =>
       own.reduce((all, one) => all + (one.outcome === outcome ? one.count : 0), 0);
-    return {
-      type,
-      activeActors,
-      waitingMessages,
-      oldestMessageMs,
-      parkedActors,
-      done: sum('done'),
-      failed: sum('failed'),
-    };
+    return { type, done: sum('done'), failed: sum('failed') };
   });
 }
 

@@ -74,7 +74,7 @@ function ActionDialog({
       </p>
       <div class="tools">
         <button type="button" ref={cancel} onClick={once(() => dialog.current?.close())}>
-          {isOpen ? 'Cancel' : 'Close'}
+          {isOpen ? 'Back' : 'Close'}
         </button>
         {isOpen && (
           <button type="button" class="sure" onClick={once(confirm)}>

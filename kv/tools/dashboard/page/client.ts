@@ -4,6 +4,12 @@ import type { Action, ActionResponse } from '../api-types.ts';
 const TIMEOUT_MS = 15_000;
 const UNREACHABLE = 'The node that serves the dashboard does not respond.';
 
+/** A response, and how long ago it was true. */
+export interface Aged<T> {
+  readonly value: T;
+  readonly ageMs: number;
+}
+
 let base: Promise<URL> | null = null;
 
 /** Resolves to the URL below which the API is. The browser remembers the token for the origin and the path. */
@@ -28,13 +34,14 @@ async function bodyOf(response: Response): Promise<unknown> {
   throw new Error(isOwn ? (await response.text()).trim() : UNREACHABLE);
 }
 
-async function request(path: string, options: RequestInit): Promise<unknown> {
+async function request(path: string, options: RequestInit): Promise<Aged<unknown>> {
   try {
     const url = new URL(
       path,
       await (base ??= findBase()).catch((error: unknown) => ((base = null), Promise.reject(error as Error))),
     );
-    return await bodyOf(await fetch(url, options));
+    const response = await fetch(url, options);
+    return { value: await bodyOf(response), ageMs: Number(response.headers.get('age-ms')) };
   } catch (error) {
     throw error instanceof TypeError || error instanceof DOMException ? new Error(UNREACHABLE) : error;
   }
@@ -46,15 +53,17 @@ export function pathOf(name: string, parameters: Readonly<Record<string, string 
 }
 
 /** Rejects with an error whose message can be displayed. */
-export function get<T>(path: string, signal: AbortSignal): Promise<T> {
-  return request(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) }) as Promise<T>;
+export function get<T>(path: string, signal: AbortSignal): Promise<Aged<T>> {
+  return request(`data/${path}`, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) }) as Promise<
+    Aged<T>
+  >;
 }
 
 /** A failure is returned as a result instead of a rejection. */
 export async function act(action: Action): Promise<ActionResponse> {
   try {
     const headers = { 'content-type': 'application/json' };
-    return (await request('do', { method: 'POST', headers, body: JSON.stringify(action) })) as ActionResponse;
+    return (await request('do', { method: 'POST', headers, body: JSON.stringify(action) })).value as ActionResponse;
   } catch (error) {
     const { message } = error as Error;
     return { ok: false, text: message === UNREACHABLE ? `${message} The action may have taken effect.` : message };

@@ -116,13 +116,15 @@ interface TableProps<T> {
   readonly rows: readonly T[];
   readonly keyOf: (row: T) => string;
   readonly chosen?: string | undefined;
+  /** On a narrow screen, each row becomes a list of its cells, so that none is off the screen. */
+  readonly isStacked?: boolean;
 }
 
-export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.Element {
+export function Table<T>({ columns, rows, keyOf, chosen, isStacked = false }: TableProps<T>): JSX.Element {
   useKeptFocus();
   return (
     <div class="scroll">
-      <table>
+      <table class={isStacked ? 'stacked' : ''}>
         <thead>
           <tr>
             {columns.map(({ title, className }) => (
@@ -136,7 +138,7 @@ export function Table<T>({ columns, rows, keyOf, chosen }: TableProps<T>): JSX.E
           {rows.map((row) => (
             <tr key={keyOf(row)} class={keyOf(row) === chosen ? 'chosen' : ''}>
               {columns.map(({ title, className, cell }) => (
-                <td key={title} class={className}>
+                <td key={title} class={className} data-title={title}>
                   {cell(row)}
                 </td>
               ))}

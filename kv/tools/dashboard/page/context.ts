@@ -1,7 +1,7 @@
 /** The state that all views share: the latest poll results, the route's parameters and the short names of the nodes. */
 import { createContext, type Provider } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { ClusterResponse, CoordinationResponse } from '../api-types.ts';
+import type { ClusterResponse, CoordinationResponse, ObservedActorType } from '../api-types.ts';
 import type { Sample } from './history.ts';
 import type { Polled } from './poll.ts';
 import type { Params } from './route.ts';
@@ -10,6 +10,7 @@ export interface DashboardState {
   readonly cluster: ClusterResponse;
   /** The locks, singletons, leaders and schedules. */
   readonly work: Polled<CoordinationResponse>;
+  readonly actorTypes: Polled<readonly ObservedActorType[]>;
   readonly samples: readonly Sample[];
   readonly chosen: Params;
   /** Returns a link to this view with other parameters. An empty one is removed. */

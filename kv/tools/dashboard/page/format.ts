@@ -41,6 +41,10 @@ export function duration(ms: number): string {
   return days < 10 ? `${days} d ${hours % 24} h` : `${days} days`;
 }
 
+export function until(atMs: number, nowMs: number): string {
+  return atMs - nowMs < 1000 ? 'now' : `in ${duration(atMs - nowMs)}`;
+}
+
 export function clock(atMs: number): string {
   return new Date(atMs).toTimeString().slice(0, 8);
 }

@@ -3,19 +3,20 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { Pill } from './components.tsx';
 import { useDashboard, type DashboardState } from './context.ts';
-import { count } from './format.ts';
-import { hasVoters, isScheduleRun, sizeOf, verdictsOf } from './health.ts';
+import { clock, count } from './format.ts';
+import { currentReports, hasFailures, hasVoters, isScheduleRun, sizeOf, verdictsOf } from './health.ts';
 import { linkTo, VIEWS, type View } from './route.ts';
 import { Search } from './search.tsx';
 
 interface HeadProps {
   /** Without it, the header would stay green while nothing is known. */
   readonly isStale: boolean;
+  readonly atMs: number;
   readonly onFrom: (node: string) => void;
 }
 
-export function Head({ isStale, onFrom }: HeadProps): JSX.Element {
-  const { cluster, short } = useDashboard();
+export function Head({ isStale, atMs, onFrom }: HeadProps): JSX.Element {
+  const { cluster, work, short } = useDashboard();
   const { nodes, seenFrom } = cluster;
   const choices = nodes.filter(({ node, failure }) => failure === null || node === seenFrom);
   return (
@@ -32,7 +33,12 @@ export function Head({ isStale, onFrom }: HeadProps): JSX.Element {
           </Pill>
         ))
       )}
-      <span class="soft sub">{sizeOf(cluster)}</span>
+      {!isStale && cluster.status?.hasQuorum === true && work.value !== undefined && work.problem !== undefined && (
+        <Pill health="warning">stale data</Pill>
+      )}
+      <span class="soft sub">
+        {sizeOf(cluster)}, as of {clock(atMs)}
+      </span>
       <span class="grow" />
       <Search />
       <label class="from">
@@ -62,7 +68,10 @@ export function Nav({ current }: { readonly current: View }): JSX.Element {
           <a
             key={view}
             ref={isHere ? here : null}
-            href={linkTo(view)}
+            href={linkTo(
+              view,
+              view === 'actors' ? { type: dashboard.actorTypes.value?.find(hasFailures)?.type ?? '' } : {},
+            )}
             aria-current={isHere ? 'page' : undefined}
             title={`Shortcut: ${i + 1}`}
           >
@@ -81,21 +90,16 @@ const FAILURES: readonly string[] = ['failed', 'died', 'missed'];
 /** The numbers beside a view in the navigation: how many items it has, and how many of them are failing. */
 function amountOf(
   view: View,
-  { cluster, work: polled }: DashboardState,
+  { cluster, work: polled, actorTypes }: DashboardState,
 ): readonly [amount: number | null, broken: number] {
   const work = polled.problem === undefined ? polled.value : undefined;
-  const report = cluster.nodes.flatMap(({ report: own }) => own ?? []);
+  const report = currentReports(cluster);
   switch (view) {
     case 'cluster':
     case 'metrics':
       return [null, 0];
     case 'actors':
-      return [
-        null,
-        new Set(
-          report.flatMap(({ actorTypes }) => actorTypes.filter((one) => one.parkedActors > 0).map(({ type }) => type)),
-        ).size,
-      ];
+      return [null, actorTypes.problem === undefined ? (actorTypes.value?.filter(hasFailures).length ?? 0) : 0];
     case 'store': {
       if (!hasVoters(cluster)) return [null, 0];
       const buckets = new Map<string, number>();
@@ -114,9 +118,9 @@ function amountOf(
     }
     case 'supervision': {
       const since = cluster.nowAtMs - CRASHED_MS;
-      const crashes = report.flatMap(({ events }) =>
-        events.filter(({ kind, atMs }) => kind === 'crash' && atMs > since),
-      );
+      const crashes = cluster.nodes
+        .flatMap(({ report: last }) => last?.events ?? [])
+        .filter(({ kind, atMs }) => kind === 'crash' && atMs > since);
       // A process that crashes repeatedly counts once.
       const failing = new Set(crashes.map(({ subject }) => subject)).size;
       return [failing === 0 ? null : failing, failing];

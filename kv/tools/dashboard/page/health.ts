@@ -1,5 +1,6 @@
 /** The health of the store and of its instances, in the words of each mode. */
-import type { ClusterResponse, ObservedNode, StoreStatus } from '../api-types.ts';
+import type { ClusterResponse, ObservedActorType, ObservedNode, StoreStatus } from '../api-types.ts';
+import { clock, count } from './format.ts';
 
 export type Health = 'ok' | 'warning' | 'error' | 'none';
 export type Verdict = readonly [text: string, health: Health];
@@ -10,10 +11,10 @@ const STORES: Readonly<Record<Exclude<StoreStatus['mode'], 'paxos'>, string>> = 
   redis: 'Redis',
 };
 
-export const plural = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
+export const plural = (number: number, noun: string): string => `${count(number)} ${noun}${number === 1 ? '' : 's'}`;
 
 /** What the header shows. The first verdict is about the store. */
-export function verdictsOf({ status, nodes, departures }: ClusterResponse): Verdict[] {
+export function verdictsOf({ status, nodes, departures, seenFrom }: ClusterResponse): Verdict[] {
   if (status === null) return [['starting', 'error']];
   const { mode, hasQuorum, connected, clusterSize, configuration } = status;
   const store =
@@ -32,7 +33,12 @@ export function verdictsOf({ status, nodes, departures }: ClusterResponse): Verd
     ...(silent > 0 ? [`${silent} not responding`] : []),
     ...(nodes.every(({ failure }) => failure === 'disconnected') ? ['no instance is running'] : []),
   ];
-  return [[store, hasQuorum ? 'ok' : 'error'], ...warnings.map((text): Verdict => [text, 'warning'])];
+  const source = nodes.find(({ node, failure }) => node === seenFrom && failure === 'timeout');
+  const verdict: Verdict =
+    source?.reportedAtMs == null
+      ? [store, hasQuorum ? 'ok' : 'error']
+      : [`${store} as of ${clock(source.reportedAtMs)}`, 'none'];
+  return [verdict, ...warnings.map((text): Verdict => [text, 'warning'])];
 }
 
 export function sizeOf({ status, nodes }: ClusterResponse): string {
@@ -52,6 +58,13 @@ export function roleOf({ status }: ClusterResponse, { node, failure }: ObservedN
   if (member?.state === 'catching_up') return ['state transfer', 'warning'];
   return member === undefined ? ['non-voting', 'none'] : ['voter', 'ok'];
 }
+
+/** The reports that are current. A node that does not answer keeps its last one. */
+export function currentReports({ nodes }: ClusterResponse): NonNullable<ObservedNode['report']>[] {
+  return nodes.flatMap(({ report, failure }) => (failure === null ? (report ?? []) : []));
+}
+
+export const hasFailures = ({ failing, parked }: ObservedActorType): boolean => failing.count + parked.count > 0;
 
 /** Whether the nodes hold the keys themselves, and can count them. */
 export function hasVoters({ status }: ClusterResponse): boolean {

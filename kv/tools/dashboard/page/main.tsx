@@ -4,7 +4,7 @@
  */
 import { render, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { ClusterResponse, CoordinationResponse } from '../api-types.ts';
+import type { ClusterResponse, CoordinationResponse, ObservedActorType } from '../api-types.ts';
 import { ActionProvider } from './actions.tsx';
 import { pathOf } from './client.ts';
 import { shortNames } from './format.ts';
@@ -13,7 +13,7 @@ import { verdictsOf } from './health.ts';
 import { History } from './history.ts';
 import { usePolled } from './poll.ts';
 import { linkTo, useRoute, VIEWS, type View } from './route.ts';
-import { Loaded } from './states.tsx';
+import { AsOf, Loaded } from './states.tsx';
 import { DashboardProvider, type DashboardState } from './context.ts';
 import { ActorsView } from './views/actors.tsx';
 import { ClusterView } from './views/cluster.tsx';
@@ -40,6 +40,7 @@ const COMPONENTS: Readonly<Record<View, () => JSX.Element>> = {
 const CLUSTER_MS = 2000;
 /** Listing locks involves all voters, so views that need only the counts in the navigation poll less often. */
 const COORDINATION_MS = 1500;
+const ACTORS_MS = 2000;
 const COUNTS_MS = 5000;
 const COORDINATION_VIEWS: readonly View[] = ['cluster', 'locks', 'singletons', 'schedules'];
 
@@ -54,10 +55,11 @@ function App(): JSX.Element {
     isCoordinationView ? COORDINATION_MS : COUNTS_MS,
     ({ waiting }) => void (history.waiting = waiting),
   );
+  const actorTypes = usePolled<ObservedActorType[]>('actor-types', view === 'actors' ? ACTORS_MS : COUNTS_MS);
   useKeys();
   // The page stays while the view of another node is loading.
-  const known = useRef(polled.value);
-  const cluster = (known.current = polled.value ?? known.current);
+  const known = useRef(polled);
+  const { value: cluster, atMs } = (known.current = polled.value === undefined ? known.current : polled);
   const verdict = cluster && polled.problem === undefined ? verdictsOf(cluster).at(-1)?.[0] : undefined;
   useEffect(() => void (document.title = verdict === undefined ? 'quorate' : `${verdict} · quorate`), [verdict]);
   if (cluster === undefined)
@@ -69,6 +71,7 @@ function App(): JSX.Element {
   const dashboard: DashboardState = {
     cluster,
     work,
+    actorTypes,
     samples: history.samples,
     chosen,
     linkHere: (changes) => linkTo(view, { ...chosen, ...changes }),
@@ -84,10 +87,10 @@ function App(): JSX.Element {
       >
         Skip to content
       </a>
-      <Head isStale={polled.problem !== undefined} onFrom={setFrom} />
+      <Head atMs={atMs ?? 0} isStale={polled.problem !== undefined} onFrom={setFrom} />
       {polled.problem !== undefined && (
         <p class="lost" role="alert">
-          This page is stale. {polled.problem}
+          This page is stale. {polled.problem} <AsOf atMs={atMs} />
         </p>
       )}
       <ActionProvider>

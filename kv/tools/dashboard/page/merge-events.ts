@@ -32,8 +32,10 @@ export function mergeEvents(
 }
 
 /** It stays the same when the event occurs again, so that its element stays open. */
-export function identityOf({ kind, subject, child, text, node, number }: MergedEvent): string {
-  return kind === 'crash' || kind === 'child' ? JSON.stringify([kind, subject, child, text]) : `${node} ${number}`;
+export function identityOf({ kind, subject, child, text, stack, node, number }: MergedEvent): string {
+  return kind === 'crash' || kind === 'child'
+    ? JSON.stringify([kind, subject, child, text, stack])
+    : `${node} ${number}`;
 }
 
 /** A group is shown as its newest event. A group of stalls keeps that time, but describes the longest stall. */
@@ -71,6 +73,7 @@ const isClusterWide = ({ kind }: MergedEvent): boolean => kind === 'up' || kind 
 
 function isSame(one: MergedEvent, other: MergedEvent): boolean {
   if (one.kind !== other.kind || one.subject !== other.subject || one.child !== other.child) return false;
+  if (String(one.stack) !== String(other.stack)) return false;
   if ((one.durationMs === null) !== (other.durationMs === null)) return false;
   if (one.kind === 'stall') return one.node === other.node || Math.abs(one.atMs - other.atMs) < SAME_MS;
   if (one.kind !== 'up' && one.kind !== 'down' && one.text !== other.text) return false;

@@ -2,11 +2,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { get } from './client.ts';
 
-/** With neither field, the data is loading. With only a problem it has failed, and with both it is stale. */
+/** Without a value or a problem, the data is loading. With only a problem it has failed, and with both it is stale. */
 export interface Polled<T> {
   /** The last response to this path. It is kept while later requests fail. */
   readonly value?: T | undefined;
-  /** Why the last request has failed, or that it is overdue. */
+  /** When the value was true, by the browser's clock. */
+  readonly atMs?: number | undefined;
+  /** Why the last request has failed, that it is overdue, or that its answer was already old. */
   readonly problem?: string | undefined;
 }
 
@@ -24,10 +26,11 @@ export function usePolled<T>(path: string, everyMs: number, onValue?: (value: T)
   callback.current = onValue;
   useEffect(() => {
     let [timer, latest] = [0, new AbortController()];
-    const fail = (problem: string): void =>
-      setPolled((old) => ({ path, problem, value: old.path === path ? old.value : undefined }));
+    const fail = (problem: string): void => setPolled((old) => ({ ...(old.path === path && old), path, problem }));
     const onOverdue = (): void =>
-      setPolled((old) => (old.value === undefined ? old : { problem: 'The answer is overdue.', ...old }));
+      setPolled((old) =>
+        old.value === undefined ? old : { ...old, problem: old.problem ?? 'The answer is overdue.' },
+      );
     const ask = async (): Promise<void> => {
       clearTimeout(timer);
       latest.abort();
@@ -38,8 +41,14 @@ export function usePolled<T>(path: string, everyMs: number, onValue?: (value: T)
       if (signal.aborted) return;
       if (result.status === 'rejected') fail((result.reason as Error).message);
       else {
-        callback.current?.(result.value);
-        setPolled({ path, value: result.value });
+        const { value, ageMs } = result.value;
+        callback.current?.(value);
+        setPolled({
+          path,
+          value,
+          atMs: Date.now() - ageMs,
+          problem: ageMs > OVERDUE_MS ? 'Reading it is slow.' : undefined,
+        });
       }
       clearTimeout(timer);
       timer = setTimeout(ask, everyMs);

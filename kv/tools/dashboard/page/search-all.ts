@@ -52,7 +52,7 @@ export async function searchAll(
   signal: AbortSignal,
 ): Promise<Results> {
   const ask = <T>(name: string, parameters: Params = {}): Promise<T> =>
-    get<T>(pathOf(name, { ...parameters, find }), signal);
+    get<T>(pathOf(name, { ...parameters, find }), signal).then(({ value }) => value);
   const some = firstOf.bind(null, find);
   const searches: Readonly<Record<string, () => Promise<Found[]>>> = {
     async locks() {
@@ -78,7 +78,7 @@ export async function searchAll(
           { type },
         );
       };
-      return (await Promise.all((await get<ObservedActorType[]>('actor-types', signal)).map(ofType))).flat();
+      return (await Promise.all((await get<ObservedActorType[]>('actor-types', signal)).value.map(ofType))).flat();
     },
     async keys() {
       const ofBucket = async ({ bucket }: { readonly bucket: string }): Promise<Found[]> => {

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import type { CoordinationResponse, Paged } from '../api-types.ts';
 import { useDashboard } from './context.ts';
-import { count } from './format.ts';
+import { count, moment } from './format.ts';
 import type { Polled } from './poll.ts';
 
 interface LoadedProps<T> {
@@ -11,7 +11,7 @@ interface LoadedProps<T> {
 }
 
 /** Shows its children only if there is data, so that a failure never looks like an empty list. */
-export function Loaded<T>({ polled: { value, problem }, children }: LoadedProps<T>): JSX.Element {
+export function Loaded<T>({ polled: { value, atMs, problem }, children }: LoadedProps<T>): JSX.Element {
   if (value === undefined)
     return problem === undefined ? (
       <p class="loading">Loading …</p>
@@ -24,12 +24,17 @@ export function Loaded<T>({ polled: { value, problem }, children }: LoadedProps<
     <>
       {problem !== undefined && (
         <p class="stale" role="status">
-          This data is stale. {problem}
+          This data is stale. {problem} <AsOf atMs={atMs} />
         </p>
       )}
       <div class="loaded">{children(value)}</div>
     </>
   );
+}
+
+/** Says when a figure that is no longer current was true. */
+export function AsOf({ atMs }: { readonly atMs: number | null | undefined }): JSX.Element | null {
+  return atMs == null ? null : <span class="as-of">As of {moment(atMs, Date.now())}.</span>;
 }
 
 /** The placeholder for an empty list. */

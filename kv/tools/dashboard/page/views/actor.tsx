@@ -1,11 +1,11 @@
 /** The details of one actor: its state, timers, inbox, events and rows, and its repairs. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { ObservedActor, ObservedRow, Paged } from '../../api-types.ts';
+import type { ActorMessage, ActorName, ObservedActor, ObservedRow, Paged } from '../../api-types.ts';
 import { ActionButton } from '../actions.tsx';
 import { pathOf } from '../client.ts';
 import { NodeLink, Panel, Table, Value, type Column } from '../components.tsx';
 import { useDashboard } from '../context.ts';
-import { duration } from '../format.ts';
+import { until } from '../format.ts';
 import { usePolled } from '../poll.ts';
 import { Empty, Loaded, Pager, Truncated } from '../states.tsx';
 
@@ -28,7 +28,7 @@ export function OneActor({ type, id }: Address): JSX.Element {
       tools={actor && <Repairs type={type} id={id} title={title} actor={actor} />}
       closes={['actor', 'rows']}
     >
-      <Loaded polled={polled}>{(value) => <Details actor={value} />}</Loaded>
+      <Loaded polled={polled}>{(value) => <Details type={type} id={id} actor={value} />}</Loaded>
       <h3>Rows</h3>
       <Rows type={type} id={id} />
     </Panel>
@@ -38,6 +38,38 @@ export function OneActor({ type, id }: Address): JSX.Element {
 export function Place({ node }: { readonly node: string | null }): JSX.Element {
   return node === null ? <span class="soft">not hosted</span> : <NodeLink node={node} />;
 }
+
+export function ActorLink({
+  type,
+  actor: { id, key },
+}: {
+  readonly type: string;
+  readonly actor: ActorName;
+}): JSX.Element {
+  return <a href={useDashboard().linkHere({ type, actor: id, rows: '' })}>{key || '""'}</a>;
+}
+
+export function Cancel({
+  type,
+  of: { id, key, message, call },
+}: {
+  readonly type: string;
+  readonly of: ActorMessage;
+}): JSX.Element {
+  return (
+    <ActionButton
+      action={{ kind: 'discard', type, id, message }}
+      label="Cancel"
+      question={`Cancel ${call} for ${type} ${key}? It is aborted if it is running, and will never run again.`}
+    />
+  );
+}
+
+export const errorColumn: Column<{ readonly error: string | null }> = {
+  title: 'Error',
+  className: 'long',
+  cell: ({ error }) => error !== null && <span class="bad mono">{error}</span>,
+};
 
 function Repairs({
   type,
@@ -61,18 +93,23 @@ function Repairs({
           question={`Delete the state, the rows and the timers of ${title}? This cannot be undone.`}
         />
       )}
+      <ActionButton
+        action={{ kind: 'erase', type, id }}
+        label="Erase"
+        question={`Delete all that ${title} has stored by now, including its messages, tasks, events and results? This cannot be undone.`}
+      />
     </>
   );
 }
 
 function Details({
-  actor: { state, timers, inbox, hasMoreInbox, events },
-}: {
-  readonly actor: ObservedActor;
-}): JSX.Element {
+  type,
+  id,
+  actor: { key, state, timers, inbox, hasMoreInbox, events },
+}: Address & { readonly actor: ObservedActor }): JSX.Element {
   const { nowAtMs } = useDashboard().cluster;
   const due = ({ dueAtMs }: { readonly dueAtMs: number | null }): string =>
-    dueAtMs === null ? '' : dueAtMs > nowAtMs ? `in ${duration(dueAtMs - nowAtMs)}` : 'now';
+    dueAtMs === null ? '' : until(dueAtMs, nowAtMs);
   const oldest = events.at(-1)?.number ?? 1;
   return (
     <>
@@ -87,16 +124,24 @@ function Details({
           { title: 'Method', className: 'mono', cell: ({ method }) => `${method}()` },
           { title: 'Due', cell: due },
           { title: 'Failures', className: 'right', cell: ({ failures }) => failures || '–' },
+          errorColumn,
         ]}
       />
       <Section
         title="Inbox"
         rows={inbox}
-        keyOf={({ id }) => id}
+        keyOf={(message) => message.id}
         columns={[
           { title: 'Message', className: 'mono long', cell: ({ call }) => call },
           { title: 'Status', cell: ({ status }) => status },
           { title: 'Due', cell: due },
+          { title: 'Progress', className: 'mono long', cell: ({ progress }) => progress },
+          errorColumn,
+          {
+            title: '',
+            className: 'right',
+            cell: ({ id: message, call }) => <Cancel type={type} of={{ id, key, message, call }} />,
+          },
         ]}
       >
         {hasMoreInbox && <Truncated>Only the first {inbox.length} messages are shown.</Truncated>}
@@ -128,7 +173,7 @@ function Section<T>({ title, children, ...table }: SectionProps<T>): JSX.Element
   return (
     <section aria-label={title}>
       <h3>{title}</h3>
-      {table.rows.length === 0 ? <Empty>None</Empty> : <Table {...table} />}
+      {table.rows.length === 0 ? <Empty>None</Empty> : <Table {...table} isStacked />}
       {children}
     </section>
   );

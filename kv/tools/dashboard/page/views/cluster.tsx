@@ -9,7 +9,7 @@ import { Card, Command, NodeLink, Pill, Table, useKeptFocus } from '../component
 import { linkTo } from '../route.ts';
 import { useDashboard } from '../context.ts';
 import { roleOf } from '../health.ts';
-import { Empty, Truncated } from '../states.tsx';
+import { AsOf, Empty, Truncated } from '../states.tsx';
 import { Departures, describeOsProcess } from './departures.tsx';
 import { identityOf, mergeEvents, type MergedEvent } from '../merge-events.ts';
 
@@ -244,7 +244,19 @@ function Nodes(): JSX.Element {
         keyOf={({ node }) => node}
         columns={[
           { title: 'Instance', cell: ({ node }) => <NodeLink node={node} /> },
-          { title: 'Status', cell: (node) => <Role node={node} /> },
+          {
+            title: 'Status',
+            cell: (node) => (
+              <>
+                <Role node={node} />
+                {node.failure !== null && (
+                  <div class="soft">
+                    <AsOf atMs={node.reportedAtMs} />
+                  </div>
+                )}
+              </>
+            ),
+          },
           { title: 'OS process', className: 'wide', cell: ({ report }) => describeOsProcess(report?.osProcess) },
           ...(hasRelays ? [relays] : []),
           {

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import type { ObservedNode, PeerReport, ThreadReport } from '../../api-types.ts';
 import { Chart, type Line } from '../chart.tsx';
 import { bytes, count, millis } from '../format.ts';
+import { currentReports } from '../health.ts';
 import type { Sample } from '../history.ts';
 import { Card, NodeLink, Table } from '../components.tsx';
 import { Empty } from '../states.tsx';
@@ -15,10 +16,9 @@ export function MetricsView(): JSX.Element {
   const { cluster, chosen, samples, short } = useDashboard();
   const node = chosen['node'];
   const nodes = cluster.nodes.filter((one) => node === undefined || one.node === node);
-  const threads = nodes.flatMap(({ node: name, report }) =>
-    (report?.threads ?? []).map((one) => ({ ...one, node: name })),
-  );
-  const peers = nodes.flatMap(({ node: name, report }) => (report?.peers ?? []).map((one) => ({ ...one, from: name })));
+  const reports = currentReports({ ...cluster, nodes });
+  const threads = reports.flatMap((report) => report.threads.map((one) => ({ ...one, node: report.node })));
+  const peers = reports.flatMap((report) => report.peers.map((one) => ({ ...one, from: report.node })));
   return (
     <>
       {node !== undefined && (

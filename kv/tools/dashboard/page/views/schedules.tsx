@@ -4,7 +4,7 @@ import type { CoordinationResponse, ObservedSchedule, ObservedTick } from '../..
 import { ActionButton } from '../actions.tsx';
 import { Card, Filter, NodeLink, Panel, Pill, Table } from '../components.tsx';
 import { useDashboard } from '../context.ts';
-import { duration, millis, moment, when } from '../format.ts';
+import { duration, millis, moment, until, when } from '../format.ts';
 import { isScheduleRun } from '../health.ts';
 import { Loaded, NoMatch, WorkPager } from '../states.tsx';
 
@@ -76,7 +76,7 @@ function Runs({ schedule, nowAtMs }: ScheduleProps): JSX.Element {
     >
       <Table
         rows={[...past].reverse()}
-        keyOf={({ tick, endedAtMs }) => `${tick} ${endedAtMs}`}
+        keyOf={keyOfTick}
         columns={[
           { title: 'Scheduled time', cell: ({ tick }) => <span class="mono">{tick.slice(name.length + 1)}</span> },
           { title: 'Outcome', cell: (tick) => <Outcome tick={tick} nowAtMs={nowAtMs} /> },
@@ -128,7 +128,7 @@ function Next({ schedule: { name, isPaused, nextAtMs }, nowAtMs }: ScheduleProps
   if (!isScheduleRun(cluster, name)) return <Pill health="warning">no instance runs it</Pill>;
   return (
     <>
-      {nextAtMs - nowAtMs < 1000 ? 'now' : `in ${duration(nextAtMs - nowAtMs)}`}
+      {until(nextAtMs, nowAtMs)}
       <div class="soft">{moment(nextAtMs, nowAtMs)} local time</div>
     </>
   );
@@ -151,8 +151,18 @@ function Legend(): JSX.Element {
   );
 }
 
-const tookMs = ({ startedAtMs, endedAtMs }: ObservedTick): number =>
-  startedAtMs === null ? 0 : endedAtMs - startedAtMs;
+const keyOfTick = ({ tick, startedAtMs, endedAtMs }: ObservedTick): string => `${tick} ${startedAtMs ?? endedAtMs}`;
+
+/** It is not known when a run has died, but only when that was noticed. */
+const tookMs = ({ outcome, startedAtMs, endedAtMs }: ObservedTick): number =>
+  startedAtMs === null || outcome === 'died' ? 0 : endedAtMs - startedAtMs;
+
+function describeTimes(tick: ObservedTick, show: (atMs: number) => string): string {
+  if (tick.startedAtMs === null) return show(tick.endedAtMs);
+  return tick.outcome === 'died'
+    ? `started ${show(tick.startedAtMs)}`
+    : `${show(tick.endedAtMs)}, took ${millis(tookMs(tick))}`;
+}
 
 /**
  * A bar for each recent run. Its color shows the outcome, and its height shows the duration relative to the longest
@@ -167,10 +177,10 @@ function Past({ past }: { readonly past: readonly ObservedTick[] }): JSX.Element
       {blank}
       {past.map((one) => (
         <i
-          key={`${one.tick} ${one.endedAtMs}`}
+          key={keyOfTick(one)}
           class={one.outcome}
           style={{ height: `${Math.round(6 + 20 * Math.sqrt(tookMs(one) / most))}px` }}
-          title={`${one.outcome}${one.node === null ? '' : ` on ${one.node}`}, ${new Date(one.endedAtMs).toLocaleString('en-GB')}${one.startedAtMs === null ? '' : `, took ${millis(tookMs(one))}`}${one.error === null ? '' : `\n${one.error}`}`}
+          title={`${one.outcome}${one.node === null ? '' : ` on ${one.node}`}, ${describeTimes(one, (atMs) => new Date(atMs).toLocaleString('en-GB'))}${one.error === null ? '' : `\n${one.error}`}`}
         />
       ))}
     </div>
@@ -188,9 +198,7 @@ function Outcome({ tick, nowAtMs }: { readonly tick: ObservedTick; readonly nowA
           on <NodeLink node={tick.node} />
         </>
       )}
-      <div class="soft">
-        {duration(nowAtMs - tick.endedAtMs)} ago{tick.startedAtMs !== null && `, took ${millis(tookMs(tick))}`}
-      </div>
+      <div class="soft">{describeTimes(tick, (atMs) => `${duration(nowAtMs - atMs)} ago`)}</div>
     </div>
   );
 }

@@ -5,7 +5,7 @@ import { pathOf } from '../client.ts';
 import { Card, Filter, NodeLink, Panel, Table, Value } from '../components.tsx';
 import { useDashboard } from '../context.ts';
 import { count, duration } from '../format.ts';
-import { hasVoters } from '../health.ts';
+import { currentReports, hasVoters } from '../health.ts';
 import { usePolled } from '../poll.ts';
 import { linkTo } from '../route.ts';
 import { LOCK_BUCKET } from '../search-all.ts';
@@ -34,7 +34,7 @@ function Buckets({ status, chosen }: { readonly status: StoreStatus | null; read
   // Locks, singletons, actors and schedules have their own views.
   const rows = (status?.buckets ?? []).filter(({ bucket }) => bucket !== LOCK_BUCKET);
   const report = (bucket: string): readonly { readonly keys: number; readonly tombstones: number }[] =>
-    cluster.nodes.flatMap(({ report: own }) => own?.buckets.filter((one) => one.bucket === bucket) ?? []);
+    currentReports(cluster).flatMap(({ buckets }) => buckets.filter((one) => one.bucket === bucket));
   const most = (bucket: string, of: 'keys' | 'tombstones'): string =>
     hasVoters(cluster) ? count(Math.max(0, ...report(bucket).map((one) => one[of]))) : '–';
   return (

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Branch, NodeEvent, ObservedNode, TreesResponse } from '../../api-types.ts';
 import { count, duration } from '../format.ts';
+import { currentReports } from '../health.ts';
 import { Card, NodeLink } from '../components.tsx';
 import { Empty, Loaded, Truncated } from '../states.tsx';
 import { usePolled } from '../poll.ts';
@@ -167,7 +168,9 @@ function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.El
   const placeOf = (one: MergedEvent): number => order.get(identityOf(one)) ?? 0;
   const crashes = latest.toSorted((a, b) => placeOf(b) - placeOf(a));
   const listed = crashes.reduce((sum, { times }) => sum + times, 0);
-  const counted = nodes.flatMap(({ report }) => report?.threads ?? []).reduce((sum, { crashed }) => sum + crashed, 0);
+  const counted = currentReports(cluster)
+    .flatMap(({ threads }) => threads)
+    .reduce((sum, { crashed }) => sum + crashed, 0);
   return (
     <Card title="Recent crashes" note={crashes.length === 0 ? '' : count(listed)} wide={5}>
       {crashes.length === 0 && <Empty>No recent crashes.</Empty>}
@@ -195,7 +198,7 @@ function Crashes({ nodes }: { readonly nodes: readonly ObservedNode[] }): JSX.El
   );
 }
 
-/** It keeps the first trace, because replacing the text would end a selection in it. */
+/** It keeps the first causes, because replacing the text would end a selection in it. */
 function Trace({ crash: { stack, causes } }: { readonly crash: NodeEvent }): JSX.Element {
   const [lines] = useState([...stack, ...causes.map((cause) => `Caused by: ${cause}`)]);
   return (
