@@ -1,6 +1,7 @@
 /**
  * Remembers the instances that have left, with their host and OS process, even while no dashboard is open. Connected
- * instances introduce themselves and announce their shutdown. The others are known by their leases.
+ * instances introduce themselves, pass on what they remember, and announce their shutdown. The others are known by
+ * their leases.
  */
 import { hostname } from 'node:os';
 import type { LocalNode } from '../../../runtime/index.ts';
@@ -11,7 +12,7 @@ import { ignoreStoreError } from '../../coordination/retry.ts';
 import { membersIn, type ClusterStatus } from '../../membership/status.ts';
 import { osProcessIn } from '../../node/incarnation.ts';
 import { castTerm } from '../../servers/casts.ts';
-import { isCount, isString, object, union, type Shape } from '../../servers/shape.ts';
+import { isCount, isString, listOf, object, orNull, union, type Shape } from '../../servers/shape.ts';
 import type { Departure, ObservedNode, OsProcess } from './api-types.ts';
 
 export const REPORTER_NAME = 'Quorate.Reporter';
@@ -21,13 +22,23 @@ export interface Greeting {
   readonly kind: 'hello' | 'welcome' | 'goodbye';
   readonly node: string;
   readonly osProcess: OsProcess;
+  readonly departures: readonly Departure[];
 }
-
-const GREETING = { node: isString, osProcess: object({ host: isString, pid: isCount }) };
-export const isGreeting: Shape = union({ hello: GREETING, welcome: GREETING, goodbye: GREETING });
 
 const KEPT_MS = 15 * 60_000;
 const DEPARTURES_MAX = 100;
+/** One node may have missed a goodbye that another has received. */
+const CERTAINTY: readonly Departure['how'][] = ['left', 'lost', 'stopped'];
+
+const isOsProcess = object({ host: isString, pid: isCount });
+const isDeparture = object({
+  node: isString,
+  osProcess: orNull(isOsProcess),
+  atMs: Number.isFinite,
+  how: (how) => CERTAINTY.includes(how as Departure['how']),
+});
+const GREETING = { node: isString, osProcess: isOsProcess, departures: listOf(isDeparture, DEPARTURES_MAX) };
+export const isGreeting: Shape = union({ hello: GREETING, welcome: GREETING, goodbye: GREETING });
 
 export const ownOsProcess = (): OsProcess => ({ host: hostname(), pid: process.pid });
 
@@ -61,13 +72,15 @@ export class Roster {
     const added = [...names].filter((node) => this.#present.get(node)?.isListed !== true);
     for (const node of added) {
       this.#knownAs(node).isListed = true;
-      this.#departures.delete(node);
       this.#greet('hello', node);
     }
     if (backend !== undefined && added.length > 0) this.#readLeases().catch(ignoreStoreError);
   }
 
-  onGreeting({ kind, node, osProcess }: Greeting): void {
+  /** Only a greeting or a lease ends a departure. A status may be outdated, as it is while the data changes hands. */
+  onGreeting({ kind, node, osProcess, departures }: Greeting): void {
+    if (kind !== 'goodbye') this.#departures.delete(node);
+    for (const one of departures) if (one.node !== this.#node.name && !this.#present.has(one.node)) this.#remember(one);
     const how = kind === 'goodbye' ? 'stopped' : 'lost';
     if (kind !== 'goodbye' || this.#present.has(node)) Object.assign(this.#knownAs(node), { osProcess, how });
     if (kind === 'hello') this.#greet('welcome', node);
@@ -93,36 +106,43 @@ export class Roster {
   /** A greeting never opens a connection. */
   #greet(kind: Greeting['kind'], node: string): void {
     const own = this.#node;
-    const greeting: Greeting = { kind, node: own.name, osProcess: ownOsProcess() };
+    const greeting: Greeting = { kind, node: own.name, osProcess: ownOsProcess(), departures: this.departures };
     if (own.nodes().includes(node)) own.send(tuple2(nameAtom(REPORTER_NAME), nameAtom(node)), castTerm(greeting));
   }
 
   async #readLeases(): Promise<void> {
     for (const { record } of await listLeases(registersAt(this.#node.scheduler))) {
       const known = this.#present.get(record.server.node);
-      if (known !== undefined) known.osProcess ??= osProcessIn(record.incarnation);
+      if (known === undefined) continue;
+      known.osProcess ??= osProcessIn(record.incarnation);
+      this.#departures.delete(record.server.node);
     }
   }
 
   #onGone(node: string, { osProcess, how }: Known): void {
     this.#present.delete(node);
-    this.#departures.set(node, { node, osProcess, how, atMs: this.#node.scheduler.env.systemTime() });
+    this.#remember({ node, osProcess, how, atMs: this.#node.scheduler.env.systemTime() });
+  }
+
+  #remember(departure: Departure): void {
+    this.#departures.set(departure.node, combine(this.#departures.get(departure.node), departure));
     for (const oldest of [...this.#departures.keys()].slice(0, -DEPARTURES_MAX)) this.#departures.delete(oldest);
   }
 }
 
-/** One node may have missed a goodbye that another has received. */
-const CERTAINTY: readonly Departure['how'][] = ['left', 'lost', 'stopped'];
+/** Combines two accounts of one departure. */
+function combine(known: Departure | undefined, other: Departure): Departure {
+  if (known === undefined) return other;
+  const how = CERTAINTY.indexOf(other.how) > CERTAINTY.indexOf(known.how) ? other.how : known.how;
+  return { ...known, how, osProcess: known.osProcess ?? other.osProcess };
+}
 
 /** Combines what all nodes know of each departure. An instance that answers has not left. */
 export function mergeDepartures(nodes: readonly ObservedNode[]): Departure[] {
   const merged = new Map<string, Departure>();
   const answering = nodes.filter(({ failure }) => failure === null);
-  for (const one of answering.flatMap(({ report }) => report?.departures ?? [])) {
-    const known = merged.get(one.node) ?? one;
-    const how = CERTAINTY.indexOf(one.how) > CERTAINTY.indexOf(known.how) ? one.how : known.how;
-    merged.set(one.node, { ...known, how, osProcess: known.osProcess ?? one.osProcess });
-  }
+  for (const one of answering.flatMap(({ report }) => report?.departures ?? []))
+    merged.set(one.node, combine(merged.get(one.node), one));
   for (const { node } of answering) merged.delete(node);
   return [...merged.values()].sort((a, b) => b.atMs - a.atMs);
 }

@@ -14,7 +14,7 @@ import { PostgresServer, skipWithoutPostgres } from '../../../kit/postgres.ts';
 import { skipWithoutRedis, startServers, urlsOf } from '../../../kit/redis-servers.ts';
 import { NodeProgram } from '../../kit/cluster-program.ts';
 import { LONG_LEASE } from '../../kit/in-process-cluster.ts';
-import { isWide, VIEWS, watch } from './kit.ts';
+import { confirm, isWide, openView, VIEWS, watch } from './kit.ts';
 
 type Shop = NodeProgram<'observe' | 'shop' | 'fill' | 'crash' | 'stop' | 'incident' | 'handOver' | 'repairMail'>;
 
@@ -47,12 +47,6 @@ async function startProxy(t: TestContext, url: string): Promise<string> {
 
 async function afterPolls(page: Page, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await page.waitForResponse(/data\/cluster/);
-}
-
-async function confirm(page: Page, outcome: RegExp): Promise<void> {
-  await page.getByRole('button', { name: /^Confirm/ }).click();
-  await page.getByRole('dialog').getByText(outcome).waitFor();
-  await page.keyboard.press('Escape');
 }
 
 /** Presses Tab until the element has the focus, and then Enter. */
@@ -267,10 +261,7 @@ for (const [name, mode] of Object.entries(MODES))
       const [complaints, page] = [watch(context, url), await context.newPage()];
       await page.goto(url.slice(0, -1));
       await page.locator('.top').getByText(mode.header, { exact: true }).waitFor();
-      const open = async (hash: string): Promise<void> => {
-        await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
-        await page.locator(`nav [aria-current][href="#${hash.split('?')[0]}"]`).waitFor();
-      };
+      const open = (hash: string): Promise<void> => openView(page, hash);
       const scene = { page, main: page.locator('main'), nodes: nodes as [Shop, Shop, Shop], open };
       for (const check of mode.checks ?? Object.keys(CHECKS)) await t.test(check, () => CHECKS[check]?.(scene));
       assert.deepEqual(complaints, []);

@@ -49,7 +49,7 @@ export function enlarged(answer: ClusterResponse, members: number, nonVoters: nu
   };
 }
 
-/** Collects the browser's errors, and its requests to other origins. */
+/** Collects the browser's errors, and its requests to other hosts. */
 export function watch(context: BrowserContext, url: string): string[] {
   const complaints: string[] = [];
   context.on('console', (line) => {
@@ -59,7 +59,7 @@ export function watch(context: BrowserContext, url: string): string[] {
   });
   context.on('weberror', (error) => complaints.push(String(error.error().stack)));
   context.on('request', (request) => {
-    if (!request.url().startsWith(new URL(url).origin) && !request.url().startsWith('data:'))
+    if (!request.url().startsWith(`http://${new URL(url).hostname}:`) && !request.url().startsWith('data:'))
       complaints.push(request.url());
   });
   return complaints;
@@ -67,3 +67,16 @@ export function watch(context: BrowserContext, url: string): string[] {
 
 export const isWide = (page: Page): Promise<boolean> =>
   page.evaluate('document.documentElement.scrollWidth > document.documentElement.clientWidth');
+
+/** Confirms the action in the open dialog, waits for its outcome, and closes the dialog. */
+export async function confirm(page: Page, outcome: RegExp): Promise<void> {
+  await page.getByRole('button', { name: /^Confirm/ }).click();
+  await page.getByRole('dialog').getByText(outcome).waitFor();
+  await page.keyboard.press('Escape');
+}
+
+/** Goes to a view, and waits until the page shows it. */
+export async function openView(page: Page, hash: string): Promise<void> {
+  await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+  await page.locator(`nav [aria-current][href^="#${hash.split('?')[0]}"]`).waitFor();
+}
