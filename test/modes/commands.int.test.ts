@@ -96,7 +96,9 @@ for (const mode of ['local', 'Postgres'] as const)
       await store.run(['actors', 'call', 'account', 'account0', 'remindIn', '3600000']);
       await stop(first);
 
-      assert.deepEqual(await store.json('actors'), [{ type: 'account', hosts: [] }]);
+      const [status] = await store.json('actors');
+      assert.deepEqual([status?.['type'], status?.['hosts']], ['account', []]);
+      assert.match(await store.run(['actors']), /^account: no host\n.*\d+ messages? waiting\n.*1 message parked/);
       assert.match(await store.run(['actors', 'call', 'account', 'a', 'audit'], refused.code), /No running instance/);
       assert.deepEqual(
         (await show(store, 'account0')).timers.map(({ name }) => name),

@@ -19,12 +19,25 @@ test('JSON is read as editors save it', () => {
   assert.deepEqual(parseJson('\uFEFF{\r\n  "a": 1\r\n}\r\n'), { a: 1 });
 });
 
+test('a date keeps its offset, also on a leap day', () => {
+  assert.deepEqual(parseJson('{"$date":"2028-02-29T23:30-01:00"}'), new Date(Date.UTC(2028, 2, 1, 0, 30)));
+});
+
 test('what would lose data is refused', () => {
   for (const text of [
     '{a: 1}',
     '12345678901234567890',
     '{"$date":"5 May"}',
     '{"$date":"2027-01-05T10:00"}',
+    '{"$date":"2027-02-31"}',
+    '{"$date":"2027-02-29T10:00:00+01:00"}',
+    '{"$date":"27-01-05"}',
+    '{"$bigint":""}',
+    '{"$number":""}',
+    '{"$number":[]}',
+    '{"$undefined":false}',
+    '{"$map":[[1,2],[1,3]]}',
+    '{"$map":[[1,2,3]]}',
     '{"$set":3}',
     '{"$term":"x"}',
   ])

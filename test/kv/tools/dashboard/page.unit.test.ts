@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterResponse, NodeEvent, NodeReport, ObservedNode } from '../../../../kv/tools/dashboard/api-types.ts';
+import { EventLog } from '../../../../kv/tools/dashboard/event-log.ts';
 import { QueryCache } from '../../../../kv/tools/dashboard/query-cache.ts';
 import { searchPage, type Source } from '../../../../kv/tools/dashboard/search.ts';
 import { sizeOf } from '../../../../kv/tools/dashboard/size-of.ts';
@@ -10,6 +11,7 @@ import { History, quantile } from '../../../../kv/tools/dashboard/page/history.t
 import { linkTo, readRoute } from '../../../../kv/tools/dashboard/page/route.ts';
 import { mergeEvents } from '../../../../kv/tools/dashboard/page/merge-events.ts';
 import { realEnv } from '../../../../runtime/env.ts';
+import type { LocalNode } from '../../../../runtime/index.ts';
 
 test('numbers, sizes and times are formatted with their units', () => {
   assert.deepEqual([count(48_210), count(2.34), count(0)], ['48,210', '2.3', '0']);
@@ -171,10 +173,47 @@ test('concurrent callers share one query, and a failed query is not cached', asy
   const cache = new QueryCache(realEnv, 10_000);
   let runs = 0;
   const query = async (): Promise<number> => (runs += 1);
-  assert.deepEqual(await Promise.all([cache.get('a', query), cache.get('a', query), cache.get('b', query)]), [1, 1, 2]);
-  assert.equal(await cache.get('a', query), 1);
+  const get = async (name: string): Promise<number> => (await cache.get(name, query)).value;
+  assert.deepEqual(await Promise.all([get('a'), get('a'), get('b')]), [1, 1, 2]);
+  assert.equal(await get('a'), 1);
   await assert.rejects(cache.get('c', () => Promise.reject(new Error('no'))));
-  assert.equal(await cache.get('c', query), 3);
+  assert.equal(await get('c'), 3);
+});
+
+test('an outage does not count as the cost of a query, and a cached result keeps its time', async () => {
+  let nowMs = 0;
+  const cache = new QueryCache({ ...realEnv, now: () => nowMs }, 900);
+  const timeAfter = async (pauseMs: number, tookMs: number): Promise<number> => {
+    nowMs += pauseMs;
+    return (await cache.get('locks', async () => (nowMs += tookMs))).atMs;
+  };
+  assert.equal(await timeAfter(0, 10), 0);
+  assert.equal(await timeAfter(990, 6000), 1000);
+  assert.equal(await timeAfter(1000, 500), 8000);
+  // Two slow runs in a row are the query's own cost.
+  assert.equal(await timeAfter(4000, 500), 8000);
+  assert.equal(await timeAfter(1000, 500), 13_500);
+});
+
+test('a flood of events pushes out only events from its own source', () => {
+  const log = new EventLog({} as LocalNode, () => 0);
+  for (const place of ['front', 'back', 'back'])
+    log.add({ kind: 'crash', subject: 'printer', text: 'no', stack: [place] });
+  log.add({ kind: 'log', subject: 'store_unavailable', text: 'down' });
+  for (let i = 0; i < 330; i++) {
+    log.add({ kind: 'log', subject: 'actor_message_failed', text: `message ${i}` });
+    log.add({ kind: 'crash', subject: 'mailer', text: `mail ${i}` });
+    log.add({ kind: 'down', subject: `node ${i}`, text: 'closed' });
+  }
+  assert.deepEqual(
+    log.events.slice(0, 3).map(({ text, stack, times }) => [text, ...stack, times]),
+    [
+      ['no', 'front', 1],
+      ['no', 'back', 2],
+      ['down', 1],
+    ],
+  );
+  assert.equal(log.events.length, 3 + 10 + 10 + 100);
 });
 
 test('a search finds a prefix among a million keys at once, and every other match exactly once', async () => {
