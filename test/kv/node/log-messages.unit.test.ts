@@ -356,12 +356,16 @@ test('log codes are snake_case and unique, and no field shadows one of pino or o
 
 /** One entry for each code in the tables of a section: the code, its level if the table has one, and its fields. */
 function documented(section: string): string[] {
-  const rows = section.split('\n').filter((line) => line.startsWith('| `'));
+  const tables = section.split('\n\n').filter((part) => part.startsWith('| Code '));
   const words = (cell = ''): string[] => cell.match(/\w+/g) ?? [];
-  return rows
-    .flatMap((row) => {
-      const [codes, ...cells] = row.split('|').slice(1, -2);
-      return words(codes).map((code) => [code, ...cells.flatMap(words).sort()].join(' '));
+  return tables
+    .flatMap((table) => {
+      const [header = '', , ...rows] = table.trimEnd().split('\n');
+      const end = header.includes('| Meaning ') ? -2 : -1;
+      return rows.flatMap((row) => {
+        const [codes, ...cells] = row.split('|').slice(1, end);
+        return words(codes).map((code) => [code, ...cells.flatMap(words).sort()].join(' '));
+      });
     })
     .sort();
 }
