@@ -4,11 +4,10 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { parse } from 'yaml';
 import type { ClusterResponse, CoordinationResponse } from '../../kv/tools/dashboard/api-types.ts';
 import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
-import { skipWithoutRedis, startServers } from '../kit/redis-servers.ts';
 import { unlessSoak } from '../kit/soak.ts';
 import { until } from '../kit/wait.ts';
 import { readRepositoryTexts, repositoryRoot } from '../../scripts/repository.ts';
@@ -68,12 +67,6 @@ function withSetup(all: Block[]): Block[] {
   });
 }
 
-/** A block that ends with a handler for SIGTERM would run until its timeout, so it sends itself the signal. */
-function withSignal(block: Block): Block {
-  if (!/\nprocess\.on\('SIGTERM'.*\n(?: .*\n)*\}\);\n$/.test(block.code)) return block;
-  return { ...block, code: `${block.code}process.kill(process.pid, 'SIGTERM');\n` };
-}
-
 test('every ts block compiles under strict', async () => {
   const typed = blocks.filter(({ language }) => language === 'ts');
   assert.ok(typed.length > 50);
@@ -83,21 +76,17 @@ test('every ts block compiles under strict', async () => {
 
 for (const block of blocks) {
   const { path, language, line, code } = block;
-  const isOnRedis = code.includes('REDIS_URLS');
   const isOnPostgres = code.includes('DATABASE_URL');
   const isLeftToSoak = /^[jt]s$/.test(language) && !ALWAYS_RUN.test(path);
-  const skip =
-    (isLeftToSoak && unlessSoak) || (isOnRedis && skipWithoutRedis()) || (isOnPostgres && skipWithoutPostgres());
+  const skip = (isLeftToSoak && unlessSoak) || (isOnPostgres && skipWithoutPostgres());
   test(`the ${language} block of ${path} line ${line} works as written`, { skip }, async (t) => {
     if (language === 'sh') return assert.deepEqual(checkCommands(code, help), []);
     if (language === 'yaml') return assert.equal(typeof parse(code), 'object');
     assert.match(language, /^[jt]s$/, 'The language of a block must be ts, js, sh or yaml.');
     if (isQuickStart(block)) return runQuickStart(block);
-    const { status, printed, stderr } = isOnRedis
-      ? await runProgram(block, { REDIS_URLS: await startUrls(t) }, ['redis'])
-      : isOnPostgres
-        ? await runProgram(block, { DATABASE_URL: (await PostgresServer.start(t)).url }, ['pg'])
-        : await runProgram(withSignal(block));
+    const { status, printed, stderr } = isOnPostgres
+      ? await runProgram(block, { DATABASE_URL: (await PostgresServer.start(t)).url }, ['pg'])
+      : await runProgram(block);
     assert.deepEqual(
       { status, printed, stderr: status === 0 ? '' : stderr },
       { status: 0, printed: expectedLines(code), stderr: '' },
@@ -147,11 +136,6 @@ function runQuickStart(program: Program): Promise<void> {
       await Promise.all(nodes.map(({ ended }) => ended));
     }
   });
-}
-
-async function startUrls(t: TestContext): Promise<string> {
-  const servers = await startServers(t);
-  return servers.map(({ url }) => url).join();
 }
 
 test('a program whose output differs from its comments is detected', async () => {
