@@ -1,5 +1,5 @@
 /**
- * The one reader of environment variables. Shells, Docker, systemd and `node --env-file` each leave different parts of
+ * Reads settings from environment variables. Shells, Docker, systemd and `node --env-file` each leave different parts of
  * an env file in the names and values: quotes, spaces, a CR or a byte order mark. The reader removes them.
  */
 

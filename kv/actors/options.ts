@@ -67,7 +67,7 @@ export interface ActorsOptions<Method = never, A extends Actor = never> {
   readonly groupConcurrency?: number;
   /** Like `rate`, for each group. */
   readonly groupRate?: ActorRate;
-  /** The methods to which the four limits above apply. Default: all. */
+  /** The methods to which the four limits above apply. Default: all except the method `onParked`. */
   readonly limited?: readonly Method[];
   /** How long one attempt of a task may take, in milliseconds, up to 7 days. Default: 300,000. */
   readonly taskTimeoutMs?: number;
