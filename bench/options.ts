@@ -1,6 +1,7 @@
 /** Parses the command line. The parser and the usage text share one table of options. */
 import { parseArgs } from 'node:util';
 import type { BenchCase } from './case.ts';
+import { INSTALL_COMMAND } from './load/packages.ts';
 
 const OPTIONS = {
   all: { type: 'boolean', about: 'run every case (about 90 minutes)' },
@@ -175,8 +176,8 @@ export function describeUsage(caseNames: readonly string[]): string {
     'With case names or --all, runs every variant of those cases, including the comparisons with Erlang, Redis,',
     'Postgres and etcd if they are installed. Results go to stdout and progress goes to stderr.',
     '',
-    'The comparisons with job queues need Node.js 24 and three packages that npm ci does not install:',
-    '  npm install --no-save pg-boss@12 graphile-worker@0.18 bullmq@6',
+    'The comparisons with job queues, DBOS, Restate and workerd need Node.js 24 and packages that npm ci omits:',
+    `  ${INSTALL_COMMAND}`,
     '',
     'The directory of --baseline needs a release and its drivers:',
     '  npm install --prefix DIR quorate@VERSION pg ioredis',

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Actor, actors } from '../../kv/index.ts';
 import type { BenchCase, Ratio, Samples, Size, Variant } from '../case.ts';
 import { driveFor, WARMUP_MS } from '../load/drive.ts';
-import { BULLMQ, GRAPHILE, PG_BOSS, PG_BOSS_NOTIFY } from '../load/job-queues.ts';
+import { BULLMQ, DBOS, GRAPHILE, PG_BOSS, PG_BOSS_NOTIFY, RESTATE } from '../load/job-queues.ts';
 import type { Enqueue, Job, JobQueue } from '../load/job-queues.ts';
 import { JobTally } from '../load/job-tally.ts';
 import { CALLERS } from '../load/levels.ts';
@@ -95,7 +95,7 @@ export const actorMessageCases: readonly BenchCase[] = [
     name: 'actors/messages',
     about: 'messages sent by 64 callers and handled in order over 1,000 keys; and job queues (BullMQ keeps no order)',
     figures: { rate: 'per_s', enqueued: 'per_s' },
-    variants: variantsOf(measureThroughput, [PG_BOSS, GRAPHILE, BULLMQ]),
+    variants: variantsOf(measureThroughput, [PG_BOSS, GRAPHILE, BULLMQ, DBOS, RESTATE]),
     ratios: [
       toQueue(ON_POSTGRES, PG_BOSS, 'on Postgres, to pg-boss', 8),
       toQueue(ON_POSTGRES, GRAPHILE, 'on Postgres, to graphile-worker', 8),
@@ -106,7 +106,7 @@ export const actorMessageCases: readonly BenchCase[] = [
     name: 'actors/message-start',
     about: 'the time from a send until its method starts, in an idle system; and the same for job queues',
     figures: { start: 'us' },
-    variants: variantsOf(measureIdleStart, [PG_BOSS_NOTIFY, GRAPHILE, BULLMQ]),
+    variants: variantsOf(measureIdleStart, [PG_BOSS_NOTIFY, GRAPHILE, BULLMQ, DBOS, RESTATE]),
     ratios: [LOCAL, ON_POSTGRES].map((of) => ({ figure: 'start', of, to: GRAPHILE.name })),
   },
 ];

@@ -1,14 +1,18 @@
 /**
- * Durable actors beside their floor, a plain `UPDATE` and an earlier release. Local mode has one instance and the other
- * modes have three, which share 64 callers.
+ * Durable actors beside their floor, other systems and an earlier release. Local mode has one instance, and the other
+ * modes have three unless the variant says otherwise. The instances share 64 callers.
  */
 import type { BenchCase, Ratio, Samples, Target, Variant } from '../case.ts';
-import type { SystemName } from '../load/actor-peer.ts';
+import type { InstanceOptions, SystemName } from '../load/actor-peer.ts';
 import { withFleet, type Fleet } from '../load/actors/fleet.ts';
+import { startRestateCounters } from '../load/actors/on-others.ts';
 import type { WorkloadName } from '../load/actors/workloads.ts';
 import { missingBaseline } from '../load/baseline.ts';
+import { missingDbos } from '../load/dbos.ts';
 import { MISSING, MODES, optionsOf, type Mode } from '../load/modes.ts';
-import { missingPostgres, startSlowPostgres } from '../load/postgres.ts';
+import { missingPostgres, startPostgres, startSlowPostgres } from '../load/postgres.ts';
+import { missingRestate } from '../load/restate.ts';
+import { missingWorkerd, startWorkerd } from '../load/workerd.ts';
 
 const MANY = 100_000;
 const SLOW_COMMIT_MS = 2;
@@ -23,7 +27,7 @@ const LABELS: Readonly<Record<Mode, string>> = {
   Redis: 'on Redis',
 };
 
-type Measure = (fleet: Fleet) => Promise<Samples>;
+type Measure = (fleet: Fleet, system: SystemName) => Promise<Samples>;
 type Bound = { readonly atLeast: number } | { readonly atMost: number };
 
 const nameOf = (system: SystemName, mode: Mode): string => `${system}, ${LABELS[mode]}`;
@@ -37,7 +41,8 @@ function variantsOf(measure: Measure, systems: Partial<Record<SystemName, readon
       .map(([system]): Variant => ({
         name: nameOf(system, mode),
         missing: () => (system === 'baseline' ? missingBaseline() : null) ?? MISSING[mode](),
-        run: async (size) => withFleet(system, await optionsOf(mode, mode === 'local' ? 1 : 3), size, measure),
+        run: async (size) =>
+          withFleet(system, await optionsOf(mode, mode === 'local' ? 1 : 3), size, (fleet) => measure(fleet, system)),
       })),
   );
 }
@@ -97,6 +102,25 @@ function withLatency(workload: WorkloadName): Measure {
   return async (fleet) => ({ rate: await fleet.rate(workload), p50: await fleet.latency(workload, 1) });
 }
 
+/** The floor and the baseline are compared only on 1,000 actors. */
+const measureCounters: Measure = async (fleet, system) => ({
+  ...(await withLatency('call')(fleet, system)),
+  ...(system !== 'floor' && system !== 'baseline' && { one: await fleet.rate('one') }),
+});
+
+/** All callers are in one OS process. */
+function countersOn(
+  system: SystemName,
+  missing: () => string | null,
+  start: () => Promise<InstanceOptions>,
+  name: string = system,
+): Variant {
+  const measure = (fleet: Fleet): Promise<Samples> => measureCounters(fleet, system);
+  return { name, missing, run: async (size) => withFleet(system, [await start()], size, measure) };
+}
+
+const onPostgres = async (): Promise<InstanceOptions> => ({ postgres: await startPostgres() });
+
 /** Every actor exists before the measurement begins. */
 const measureMany: Measure = async (fleet) => {
   const manyKeys = fleet.size.of(MANY, 90);
@@ -137,14 +161,20 @@ const EIGHT = onSlowPostgres('quorate, 8 instances on Postgres', 8, 2);
 const CASES: readonly BenchCase[] = [
   {
     name: 'actors/call',
-    about: 'calls that change one of 1,000 actors: the rate of 64 callers, and the latency of one',
-    figures: { rate: 'per_s', p50: 'us' },
-    variants: variantsOf(withLatency('call'), {
-      quorate: MODES,
-      floor: MAIN_MODES,
-      'plain UPDATE': ['Postgres'],
-      baseline: MODES,
-    }),
+    about: 'durable counters: the rate of 64 callers on 1,000 keys and on one key, and the latency of one caller',
+    figures: { rate: 'per_s', one: 'per_s', p50: 'us' },
+    variants: [
+      ...variantsOf(measureCounters, {
+        quorate: MODES,
+        floor: MAIN_MODES,
+        'plain UPDATE': ['Postgres'],
+        baseline: MODES,
+      }),
+      countersOn('quorate', missingPostgres, onPostgres, ONE.name),
+      countersOn('DBOS', missingDbos, onPostgres),
+      countersOn('Restate', missingRestate, async () => ({ http: await startRestateCounters() })),
+      countersOn('workerd', missingWorkerd, async () => ({ http: await startWorkerd() })),
+    ],
     ratios: [
       ...against('floor', MAIN_MODES, 'Calls', { atLeast: 0.5 }),
       ...against('floor', ['Postgres'], 'Latency of one caller', { atMost: 2 }, 'p50'),

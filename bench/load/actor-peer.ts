@@ -3,15 +3,18 @@ import type { QuorateOptions } from '../../kv/index.ts';
 import { checkCounter } from './actors/counter.ts';
 import { openLogStore, openStatementStore } from './actors/floor-stores.ts';
 import { Floor } from './actors/floor.ts';
+import { onDbos, onRows, overHttp } from './actors/on-others.ts';
 import { onQuorate, startQuorateNode, type Parameters } from './actors/on-quorate.ts';
-import { onRows } from './actors/on-rows.ts';
 import { Ledger, type Place, type System, type WorkloadName } from './actors/workloads.ts';
 import { loadBaseline, type Library } from './baseline.ts';
 import { driveCount, driveFor, type Request } from './drive.ts';
 import { serveParent } from './instances.ts';
 import { CALLERS } from './levels.ts';
 
-export type SystemName = 'quorate' | 'baseline' | 'floor' | 'plain UPDATE';
+export type SystemName = 'quorate' | 'baseline' | 'floor' | 'plain UPDATE' | 'DBOS' | 'Restate' | 'workerd';
+
+/** A system that is called over HTTP has only the URL of its counters. */
+export type InstanceOptions = QuorateOptions | { readonly http: string };
 
 export interface Progress {
   readonly messages: number;
@@ -29,7 +32,7 @@ export class ActorCommands {
   #system!: System;
 
   /** Resolves to the port of the floor, or to 0 for the systems that find their peers themselves. */
-  async start(name: SystemName, options: QuorateOptions, place: Place): Promise<number> {
+  async start(name: SystemName, options: InstanceOptions, place: Place): Promise<number> {
     this.#ledger = new Ledger(place);
     this.#system = await this.#open(name, options);
     return this.#system instanceof Floor ? this.#system.listen() : 0;
@@ -75,10 +78,12 @@ export class ActorCommands {
     });
   }
 
-  async #open(name: SystemName, options: QuorateOptions): Promise<System> {
+  async #open(name: SystemName, options: InstanceOptions): Promise<System> {
     const ledger = this.#ledger;
+    if ('http' in options) return overHttp(options.http, ledger);
     const url = options.postgres as string | undefined;
     if (url !== undefined && name === 'plain UPDATE') return onRows(url, ledger);
+    if (url !== undefined && name === 'DBOS') return onDbos(url, ledger);
     if (url !== undefined && name === 'floor')
       return new Floor(await openStatementStore(url, ledger.place.self), ledger);
     const library = await (name === 'baseline' ? loadBaseline() : loadCurrent());

@@ -1,12 +1,10 @@
 /** Three etcd members on this machine, driven through gRPC by the `etcd3` client. */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import { createDirectory } from './directory.ts';
 import { freePort } from './redis.ts';
-
-const READY_TIMEOUT_MS = 20_000;
+import { retryUntilReady } from './servers.ts';
 
 export function missingEtcd(): string | null {
   return spawnSync('etcd', ['--version']).status === 0 ? null : 'etcd is not installed';
@@ -48,7 +46,7 @@ export async function startEtcd(): Promise<Etcd> {
     const member = new Etcd3({ hosts: host });
     return request(member).finally(() => member.close());
   };
-  for (const host of hosts) await retryUntilReady(() => ask(host, (member) => member.get('ready').string()));
+  for (const host of hosts) await retryUntilReady('etcd', () => ask(host, (member) => member.get('ready').string()));
   const etcd = {
     client: new Etcd3({ hosts }),
     async killLeader() {
@@ -64,18 +62,6 @@ export async function startEtcd(): Promise<Etcd> {
     },
   };
   return etcd;
-}
-
-async function retryUntilReady(request: () => Promise<unknown>): Promise<unknown> {
-  const deadline = performance.now() + READY_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await request();
-    } catch (error) {
-      if (performance.now() > deadline) throw new Error('etcd did not start', { cause: error });
-      await pause(50);
-    }
-  }
 }
 
 async function urlOf(): Promise<string> {

@@ -1,10 +1,10 @@
-/**
- * The job queues that actor messages are compared to, each with the tuning that it documents, and with every write
- * synced. Their packages are not dependencies, so this file declares the few types that it needs.
- */
-import { createRequire } from 'node:module';
+/** The job queues that actor messages are compared to, each tuned for speed, and with every write synced. */
+import { configureDbos, missingDbos } from './dbos.ts';
+import { loadPackage, missingPackage } from './packages.ts';
 import { missingPostgres, startPostgres } from './postgres.ts';
 import { DURABLE, missingRedis, startRedis } from './redis.ts';
+import { missingRestate, startRestate } from './restate.ts';
+import { post } from './servers.ts';
 
 export interface Job {
   readonly key: number;
@@ -50,22 +50,6 @@ interface BullModule {
 }
 
 const QUEUE = 'jobs';
-const NODE_MAJOR_MIN = 24;
-
-function missingPackage(name: string): string | null {
-  if (parseInt(process.versions.node) < NODE_MAJOR_MIN) return `${name} is measured on Node.js ${NODE_MAJOR_MIN}`;
-  try {
-    createRequire(import.meta.url).resolve(name);
-    return null;
-  } catch {
-    return `${name} is not installed (see --help)`;
-  }
-}
-
-/** The compiler does not look for a package whose name is a variable. */
-function load<Module>(name: string): Promise<Module> {
-  return import(name) as Promise<Module>;
-}
 
 /** With NOTIFY a job starts sooner, but commits wait for each other. */
 function pgBoss(name: string, notify: boolean): JobQueue {
@@ -74,7 +58,7 @@ function pgBoss(name: string, notify: boolean): JobQueue {
     isOrdered: true,
     missing: () => missingPackage('pg-boss') ?? missingPostgres(),
     async start(handle) {
-      const { PgBoss } = await load<PgBossModule>('pg-boss');
+      const { PgBoss } = await loadPackage<PgBossModule>('pg-boss');
       const boss = new PgBoss({ connectionString: await startPostgres(), useListenNotify: notify });
       await boss.start();
       await boss.createQueue(QUEUE, { policy: 'key_strict_fifo', notify });
@@ -97,7 +81,7 @@ export const GRAPHILE: JobQueue = {
   isOrdered: true,
   missing: () => missingPackage('graphile-worker') ?? missingPostgres(),
   async start(handle) {
-    const graphile = await load<GraphileModule>('graphile-worker');
+    const graphile = await loadPackage<GraphileModule>('graphile-worker');
     const [connectionString, logger] = [await startPostgres(), new graphile.Logger(() => () => undefined)];
     const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 };
     const preset = { worker: { connectionString, concurrentJobs: 24, maxPoolSize: 25, ...batching } };
@@ -113,12 +97,38 @@ export const BULLMQ: JobQueue = {
   isOrdered: false,
   missing: () => missingPackage('bullmq') ?? missingRedis(),
   async start(handle) {
-    const { Queue, Worker } = await load<BullModule>('bullmq');
+    const { Queue, Worker } = await loadPackage<BullModule>('bullmq');
     const { client } = await startRedis(DURABLE);
     const connect = (): object => ({ connection: client.duplicate({ maxRetriesPerRequest: null }) });
     const queue = new Queue(QUEUE, { ...connect(), defaultJobOptions: { removeOnComplete: true } });
     const worker = new Worker(QUEUE, ({ data }) => Promise.resolve(handle(data)), { ...connect(), concurrency: 100 });
     await worker.waitUntilReady();
     return (job) => queue.add(QUEUE, job);
+  },
+};
+
+/** Each key is a partition of the queue, which runs one workflow at a time. */
+export const DBOS: JobQueue = {
+  name: 'DBOS',
+  isOrdered: true,
+  missing: missingDbos,
+  async start(handle) {
+    const dbos = await configureDbos(await startPostgres());
+    const workflow = dbos.registerWorkflow((job: Job) => Promise.resolve(handle(job)), { name: 'handle' });
+    await dbos.launch();
+    await dbos.registerQueue(QUEUE, { partitionConcurrency: 1, minPollingIntervalMs: 10 });
+    return (job) =>
+      dbos.startWorkflow(workflow, { queueName: QUEUE, enqueueOptions: { queuePartitionKey: String(job.key) } })(job);
+  },
+};
+
+/** Each key is a virtual object, and a job is a one-way call. */
+export const RESTATE: JobQueue = {
+  name: 'Restate',
+  isOrdered: true,
+  missing: missingRestate,
+  async start(handle) {
+    const url = await startRestate<Job>({ handle: (_context, job) => Promise.resolve(handle(job)) });
+    return (job) => post(`${url}/${job.key}/handle/send`, job);
   },
 };

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readPackageVersions } from '../load/packages.ts';
 import { findPrograms } from '../load/postgres-programs.ts';
 import type { Report } from '../report.ts';
 import { drawChart } from './chart.ts';
@@ -50,5 +51,6 @@ function readVersions(): string[] {
     `Postgres ${version(join(findPrograms() ?? '', 'postgres'))}`,
     `Redis ${version('redis-server')}`,
     `Erlang/OTP ${version('erl', ['-noshell', '-eval', 'io:put_chars(erlang:system_info(otp_release)), halt().'])}`,
+    ...readPackageVersions(),
   ];
 }

@@ -1,16 +1,15 @@
 /** Drives the instances of one system, each in its own OS process, and checks what they have done. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
-import type { QuorateOptions } from '../../../kv/index.ts';
 import type { Samples, Size } from '../../case.ts';
 import { medianOf } from '../../statistics.ts';
-import type { ActorCommands, Progress, SystemName } from '../actor-peer.ts';
+import type { ActorCommands, InstanceOptions, Progress, SystemName } from '../actor-peer.ts';
 import { WARMUP_MS } from '../drive.ts';
 import { forkCommands, type Forked } from '../instances.ts';
 import { CALLERS } from '../levels.ts';
 import { FLOOR_SCHEMA } from './floor-stores.ts';
+import { ROWS_SCHEMA } from './on-others.ts';
 import type { Parameters } from './on-quorate.ts';
-import { ROWS_SCHEMA } from './on-rows.ts';
 import type { WorkloadName } from './workloads.ts';
 
 const MEASURE_MS = 3000;
@@ -21,7 +20,11 @@ const STALL_MS = 60_000;
 /** Of more counters than this, an evenly spaced sample is read back. */
 const AUDIT_MAX = 2000;
 
-const SCHEMAS: Partial<Record<SystemName, string>> = { floor: FLOOR_SCHEMA, 'plain UPDATE': ROWS_SCHEMA };
+const SCHEMAS: Partial<Record<SystemName, string>> = {
+  floor: FLOOR_SCHEMA,
+  'plain UPDATE': ROWS_SCHEMA,
+  DBOS: ROWS_SCHEMA,
+};
 
 type Member = Forked<ActorCommands>['commands'];
 
@@ -30,16 +33,17 @@ const sum = (values: readonly number[]): number => values.reduce((total, value) 
 /** Starts an instance for each element of `options`, and rejects if a result of the measurement is wrong. */
 export async function withFleet(
   system: SystemName,
-  options: readonly QuorateOptions[],
+  options: readonly InstanceOptions[],
   size: Size,
   measure: (fleet: Fleet) => Promise<Samples>,
 ): Promise<Samples> {
-  await createTables(options[0]?.postgres as string | undefined, SCHEMAS[system]);
+  const [first = {}] = options;
+  if ('postgres' in first) await createTables(first.postgres as string, SCHEMAS[system]);
   const forked = options.map(() => forkCommands<ActorCommands>('actor-peer.js'));
   const members = forked.map(({ commands }) => commands);
   const instances = members.length;
   const ports = await Promise.all(
-    members.map((member, self) => member.start(system, options[self] as QuorateOptions, { self, instances })),
+    members.map((member, self) => member.start(system, options[self] as InstanceOptions, { self, instances })),
   );
   await Promise.all(members.map((member) => member.connect(ports)));
   const fleet = new Fleet(members, size);
@@ -49,8 +53,8 @@ export async function withFleet(
   return samples;
 }
 
-async function createTables(url: string | undefined, schema: string | undefined): Promise<void> {
-  if (url === undefined || schema === undefined) return;
+async function createTables(url: string, schema: string | undefined): Promise<void> {
+  if (schema === undefined) return;
   const client = new Client(url);
   await client.connect();
   await client.query(schema);
