@@ -12,6 +12,7 @@ import { runCase, type CaseResult } from './harness.ts';
 import { setBaseline } from './load/baseline.ts';
 import { describeUsage, filterVariants, isChosen, parseOptions, UsageError, type BenchOptions } from './options.ts';
 import { formatReport, isDisturbed, type Report } from './report.ts';
+import { actorCases } from './results/actors.ts';
 import { renderResults, saveResults } from './results/files.ts';
 import { matrixCase } from './results/matrix.ts';
 import { rowCases } from './results/rows.ts';
@@ -75,7 +76,7 @@ async function run(options: BenchOptions): Promise<number> {
 
 async function runResults(options: BenchOptions): Promise<number> {
   const { smoke, beside } = options;
-  const cases = withTargets([...rowCases(), matrixCase()]);
+  const cases = withTargets([...rowCases(), matrixCase(), ...actorCases()]);
   const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
   if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
   const report = await measure(cases, options);

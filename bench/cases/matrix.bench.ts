@@ -1,4 +1,4 @@
-/** Every everyday call in every mode, on three instances with default options. */
+/** Every everyday call of the store in every mode, on three instances with default options. */
 import type { QuorateOptions } from '../../kv/index.ts';
 import type { BenchCase, Ratio, Samples, Size, Unit, Variant } from '../case.ts';
 import { forkEmpty, type Instance } from '../load/instances.ts';
@@ -93,15 +93,9 @@ export const matrixCases: readonly BenchCase[] = [
     ),
     variants: variantsOf(MODES, INSTANCES, measureAll),
     ratios: [
-      ...MODES.flatMap((of) => [
-        toPlain(of, 'rate@update, one key'),
-        toPlain(of, 'rate@lock, one key'),
-        { figure: 'rate@actor, new', of, to: of, toFigure: 'rate@set, new keys' },
-      ]),
+      ...MODES.flatMap((of) => [toPlain(of, 'rate@update, one key'), toPlain(of, 'rate@lock, one key')]),
       onPaxos('set, one key', 'set, own keys', '`kv.set` of one key, to one key per caller', 1),
       onPaxos('once, new keys', 'set, new keys', '`once` on new keys, to `kv.set`', 0.4),
-      toPlain('Postgres', 'rate@actor, warm'),
-      toPlain('Postgres', 'p50@actor, warm'),
     ],
     passes: 1,
   },

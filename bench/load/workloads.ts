@@ -1,11 +1,9 @@
 /** The everyday calls of an application, on own, new and contended keys. Each workload checks its results. */
 import type { Pool } from 'pg';
-import { actors, kv, once, withLock } from '../../kv/index.ts';
+import { kv, once, withLock } from '../../kv/index.ts';
 import type { Request } from './drive.ts';
-import { Tally } from './tally.ts';
 
 const LARGE = 'x'.repeat(100_000);
-const WARM_ACTORS = 333;
 
 /** The keys of an OS process begin with its id, unless all of them share the key. */
 const own = (kind: string, number: number): string => `${kind} ${process.pid} ${number}`;
@@ -50,9 +48,6 @@ export const WORKLOAD_NAMES = [
   'lock, own keys',
   'lock, new keys',
   'lock, one key',
-  'actor, warm',
-  'actor, new',
-  'actor, one',
   'once, new keys',
 ] as const;
 
@@ -61,7 +56,6 @@ export type Workloads = Readonly<Partial<Record<WorkloadName, Request>>>;
 
 /** It needs a running node. */
 export function ourWorkloads(): Required<Workloads> {
-  const tallies = actors('tally', Tally);
   return {
     'get, own keys': reading('small', 'value'),
     'get, 100 KB': reading('large', LARGE),
@@ -76,9 +70,6 @@ export function ourWorkloads(): Required<Workloads> {
     'lock, own keys': counting((_i, caller) => tokenOf(own('lock', caller))),
     'lock, new keys': (i) => tokenOf(own('new lock', i)),
     'lock, one key': counting(() => tokenOf('lock')),
-    'actor, warm': (i) => tallies.get(own('warm', i % WARM_ACTORS)).add(),
-    'actor, new': async (i) => check((await tallies.get(own('new', i)).add()) === 1),
-    'actor, one': counting(() => tallies.get('one').add()),
     'once, new keys': async (i) => check((await once(own('once', i), () => i)) === i),
   };
 }
@@ -94,7 +85,6 @@ export function plainWorkloads(pool: Pool): Workloads {
   return {
     'update, own keys': counting((_i, caller) => add(own('count', caller))),
     'update, one key': counting(() => add('count')),
-    'actor, warm': (i) => add(own('warm', i % WARM_ACTORS)),
     'lock, one key': async () => {
       const connection = await pool.connect();
       for (const name of ['pg_advisory_lock', 'pg_advisory_unlock'])

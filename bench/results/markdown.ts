@@ -1,8 +1,12 @@
 /** Generates the text of RESULTS.md and the performance tables of the README. */
+import { actorJobCases } from '../cases/actor-jobs.bench.ts';
+import { INSTALL_COMMAND } from '../load/packages.ts';
+import { RESTATE_PARTITIONS } from '../load/restate.ts';
 import { formatFooter, type Report } from '../report.ts';
 import { readTargets } from '../targets.ts';
+import { actorLosses, COUNTERS, QUEUES, readActorCalls, readComparison } from './actors.ts';
 import { matrixLosses, readMatrix } from './matrix.ts';
-import { COLUMNS, describePeer, readFigure, readOurs, readRows, round, type Column, type RowResult } from './rows.ts';
+import { COLUMNS, describePeer, formatLoss, readOurs, readRows, type Column, type RowResult } from './rows.ts';
 
 export interface Results extends Report {
   readonly date: string;
@@ -32,36 +36,56 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 - A read fetches one of 1,000 keys. Reads from quorate and etcd are linearizable.
 - A lock row acquires and releases a free lock. With one key per caller, no caller ever waits, the lock
   [stays with its node](../docs/guides/locks.md#order-of-waiters), and most cycles need no write. With a new key, every cycle writes twice.
-- The one actor is a counter on another node. Postgres runs \`UPDATE ... RETURNING\` on one row. This is the best case for
-  an actor, because one write commits many calls. The second table has the usual case of many actors.
 - A call is a \`GenServer.call\` from one of 100 callers. Calls do not touch the disk in either system.
 
 ## Limits of this comparison
 
 - All servers and the load generator share one machine and one disk, and there is no network delay.
-- quorate is embedded, so its caller is one of the voters. The caller of etcd, Postgres or Redis sends every request over a socket.
+- Every server listens on loopback. DBOS and Restate run with their telemetry turned off.
+- quorate is embedded, so its caller is one of the voters. The caller of etcd, Postgres, Redis, Restate or workerd sends every request over a socket.
 - quorate batches concurrent requests. The other clients send requests individually, and their CPU time counts against the peer.
 - Absolute figures vary between runs. Compare the figures within a row, and treat small differences as a tie.
 
 ## Reproducing the results
 
-Install etcd, Postgres, Redis and Erlang/OTP, and run \`npm run bench -- --results\`.
-With \`--beside NODE\`, it then measures quorate again with that executable.
+Install Node.js 24, etcd, Postgres, Redis and Erlang/OTP, and then run:
+
+\`\`\`sh
+${INSTALL_COMMAND}
+npm run bench -- --results
+\`\`\`
+
+With \`--baseline DIR\`, it also measures the earlier release that is installed there.
+With \`--beside NODE\`, it measures quorate's column of the first table again with that executable.
 The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
 All systems store their data in the temporary directory. If that directory is in memory, set \`TMPDIR\` to a directory on a disk.
 \`npm run bench\` measures only quorate and needs only Node.js. \`npm run bench -- --help\` lists the other cases.
 `;
 
 const MATRIX_METHOD = `A cell has the rate of 64 callers, which are spread over three instances, and the p50 latency of a single caller.
-Each rate is measured for one second, after two seconds of warm-up.
-Redis mode uses three servers with \`appendfsync always\`.
+In local mode, the single caller is on an instance that does not hold the data. Redis mode uses three servers with \`appendfsync always\`.
 An increment is a \`kv.update\`. Plain Postgres is a prepared upsert, or an advisory lock, which is not durable.
 
-These calls can be more than five times slower than with one key per caller:
+The first table has other figures for the same calls, because its load differs. There, one instance batches the calls of all callers,
+and each call has a new store and a longer warm-up. Here, three instances make smaller batches and compete for the cores,
+and the calls follow each other on one store. A latency here can therefore include the cleanup of earlier calls, such as released locks.
+Use this table to compare modes, and the first table to compare systems.`;
 
-- **100 KB values** are limited by copying and syncing bytes.
-- **A lock with a new key** takes two writes, while a lock that stays takes almost none.
-- **A lock with one key for all** has one holder at a time, and each hand-over between instances takes a write and a notice.`;
+const COUNTER_METHOD = `A call increments a counter and returns the new value after the change is synced to disk. The rates are those of 64 callers,
+and the latency is that of one caller on 1,000 keys. All systems run under the same load loop, and their counts are checked afterwards.
+The callers share one OS process, unless a row names three instances. With three instances, most calls to an actor go to another OS process.
+
+- **quorate** commits the calls that arrive together in one write. One key is its best case, and many keys are the usual case.
+- **workerd** runs each counter as a Durable Object, on one machine and without the replication of Cloudflare's service.
+- **Restate** runs each counter as a virtual object, on one server with ${RESTATE_PARTITIONS} partitions and without journal retention. The server calls a Node.js handler over HTTP/2.
+- **DBOS** has no actors. A call is a workflow with one step that updates a row, and DBOS also records the workflow and the step.
+- **Plain \`UPDATE\`** is one prepared statement, with a connection per caller.
+
+The figures of workerd and Restate include an HTTP request for each call, which a library does not need.`;
+
+const QUEUE_METHOD = `64 callers enqueue jobs for 1,000 keys, in the OS process of the only worker. Each job has its own call, which returns when the job is synced.
+The bulk calls of the queues would be faster. All systems except BullMQ start the jobs of a key in order, and the run checks that order.
+A job of quorate is a message to an actor, which also changes its durable state. The other handlers store nothing.`;
 
 export function formatResults(results: Results): string {
   const rows = readRows(results);
@@ -77,28 +101,34 @@ export function formatResults(results: Results): string {
       row.floor,
     ]),
   ]);
-  const losses = [...rows.flatMap(formatLoss), ...matrixLosses(results)];
+  const losses = [...rows.flatMap(rowLoss), ...matrixLosses(results), ...actorLosses(results)];
+  const measured = `Measured on Node ${results.node}.`;
+  const section = (title: string, cells: readonly (readonly string[])[], method: string): string =>
+    cells.length === 0 ? '' : `## ${title}\n\n${measured}\n\n${formatTable(cells)}\n\n${method}\n\n`;
+  const sections = [
+    section('Every call in every mode', readMatrix(results), MATRIX_METHOD),
+    section('Durable actors', readComparison(results, COUNTERS), COUNTER_METHOD),
+    section('Job queues', readComparison(results, QUEUES), QUEUE_METHOD),
+    section('Targets of the store', targetsOf(results, 'store'), STORE_METHOD),
+    section('Targets of actors', targetsOf(results, 'actors'), ACTOR_METHOD),
+    section('Targets of limits, fairness and streams', targetsOf(results, 'jobs'), JOB_METHOD),
+  ];
   return `# Benchmark results
 
 ${table}
 
 All callers run in one of three instances in Paxos mode. Latencies are measured with one caller.
 Writes and locks are synced to disk before the reply, except in the column "Not durable".
+${compareNodes(results)}
 
 ![Speed of quorate relative to each of the other systems](results.svg)
 
 The figures come from one run on ${results.date} (${results.processor}) with ${results.versions.join(', ')}.
 ${formatFooter(results, 'Each figure comes from one pass of several seconds, including the warm-up.').join('\n')}
 
-## Every call in every mode
+${sections.join('')}## Where quorate loses
 
-${formatTable(readMatrix(results))}
-
-${MATRIX_METHOD}
-
-${compareTables(results)}
-${formatTargetSection('Targets of the store', STORE_METHOD, results, false)}${formatTargetSection('Durable actors', ACTOR_METHOD, results, true)}
-## Where quorate loses
+${measured}
 
 ${losses.length === 0 ? 'No peer was faster in this run.' : losses.join('\n')}
 
@@ -106,30 +136,39 @@ ${METHOD}`;
 }
 
 const STORE_METHOD = `A ratio compares rates, unless its row names a latency (p50). The store has three voters, unless a row names a mode.
+The rows of matrix/calls use the load of "Every call in every mode". In the other rows, one instance makes all calls.
 The floor is three bare durable copies, and the other columns of the first table describe the peers.`;
 
 const ACTOR_METHOD = `A ratio compares rates, unless its row names a latency (p50) or CPU time. 64 callers use 1,000 actors, on one instance in
 local mode and on three in the other modes. The comparisons with job queues use one instance.
-The floor does only the commits and socket writes that owned shards require. The baseline is an earlier release.
-To record this table, \`--results\` also needs \`--baseline\` and the job queues that \`--help\` names.`;
+The floor does only the commits and socket writes that owned shards require. The baseline is an earlier release.`;
 
-function formatTargetSection(title: string, method: string, results: Results, isOfActors: boolean): string {
-  const cases = results.cases.filter(({ name }) => name.startsWith('actors/') === isOfActors);
-  const rows = readTargets({ ...results, cases });
-  return rows.length === 0 ? '' : `\n## ${title}\n\n${formatTable(rows)}\n\n${method}\n`;
+const JOB_METHOD = `These cases use three instances.
+
+- **actors/limit-cost** divides the rate of a type with all four limits by the rate of a type without limits.
+- **actors/rate** runs a backlog under a rate limit. It counts the starts in the busiest second, and the average starts per second.
+- **actors/fairness** counts the messages of a large backlog that start before one new message of another group. Its figure is that count.
+- **actors/streams** divides the delay of events at a subscriber on another instance by the latency (p50) of a call in an idle system.`;
+
+function targetsOf(results: Results, topic: 'store' | 'actors' | 'jobs'): string[][] {
+  const topicOf = (name: string): typeof topic => {
+    if (actorJobCases.some((one) => one.name === name)) return 'jobs';
+    return name.startsWith('actors/') ? 'actors' : 'store';
+  };
+  return readTargets({ ...results, cases: results.cases.filter(({ name }) => topicOf(name) === topic) });
 }
 
-/** The two tables have different figures for the same call, and those of locks with new keys are far apart. */
-function compareTables(results: Results): string {
-  const first = readFigure(results, 'locks/new', 'quorate', 'rate@64').value;
-  const second = readFigure(results, 'matrix/calls', 'peers', 'rate@lock, new keys').value;
-  return `The two tables load Paxos mode differently, so their rates differ. For a lock with a new key, the first table has ${first} and
-this one has ${second}. In the first table, one instance makes all calls, and the rate is that of two seconds after five seconds
-of load. Here, three instances share the calls, and the burst is shorter. The run does not show how much each difference
-contributes, so plan with the lower figure.`;
+function compareNodes({ node, beside }: Results): string {
+  if (beside === undefined) return '';
+  const reason = `On Node 20, \`AsyncLocalStorage\` adds a cost to every promise, so a call with many steps, such as a lock with a new key, loses most.
+The option [\`implicitSelf: false\`](../docs/reference/options.md) avoids that cost.`;
+  return `
+Only one column was measured on Node ${beside.node}. Compare the peers with the column for Node ${node}, on which their clients ran.
+${beside.node.startsWith('v20.') ? reason : ''}
+`;
 }
 
-const README_CALLS = ['get, own keys', 'update, one key', 'lock, own keys', 'lock, one key', 'actor, warm'] as const;
+const README_CALLS = ['get, own keys', 'update, one key', 'lock, own keys', 'lock, one key'] as const;
 const README_ROWS = ['Write, 64 callers', 'Write, p50 latency', 'Lock, new key each time, 64 callers'];
 
 /** Replaces the two tables in the section "Performance". Their headers name the versions of Node.js. */
@@ -146,7 +185,7 @@ export function updateReadme(readme: string, results: Results): string {
     formatCell(row, 'Redis') + formatCell(row, 'Redlock'),
   ]);
   const tables = [
-    [[`On ${nodeOf(results)}`, ...modes], ...calls],
+    [[`On ${nodeOf(results)}`, ...modes], ...calls, readActorCalls(results)],
     [
       ['Operation', ...reports.map((report) => `quorate, ${nodeOf(report)}`), 'etcd', 'Postgres', 'Redis, Redlock'],
       ...compared.filter(([label = '']) => README_ROWS.includes(label)),
@@ -164,11 +203,9 @@ function formatCell({ peers }: RowResult, column: Column): string {
   return shown.map(({ name, value }) => (name === column ? value : `${name} ${value}`)).join('; ');
 }
 
-function formatLoss({ label, peers }: RowResult): string[] {
-  // A difference that rounds to a factor of 1 is a tie.
-  const faster = peers.filter(({ speedup }) => 1 / speedup >= 1.05);
-  const facts = faster.map((peer) => `${describePeer(peer)} is ${round(1 / peer.speedup)} times as fast`);
-  return facts.length === 0 ? [] : [`- **${label}:** ${facts.join('; ')}.`];
+function rowLoss({ label, peers }: RowResult): string[] {
+  const factors = peers.map((peer) => [describePeer(peer), 1 / peer.speedup] as const);
+  return formatLoss(label, factors);
 }
 
 function formatTable([header = [], ...rows]: readonly (readonly string[])[]): string {

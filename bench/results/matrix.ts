@@ -5,7 +5,7 @@ import { PLAIN } from '../cases/matrix.bench.ts';
 import { MODES, type Mode } from '../load/modes.ts';
 import { WORKLOAD_NAMES, type WorkloadName } from '../load/workloads.ts';
 import type { Report } from '../report.ts';
-import { findFigure, readFigure, round } from './rows.ts';
+import { findFigure, formatLoss, readFigure } from './rows.ts';
 
 const CASE = 'matrix/calls';
 
@@ -23,9 +23,6 @@ const LABELS: Readonly<Record<WorkloadName, string>> = {
   'lock, own keys': 'Lock, one key per caller',
   'lock, new keys': 'Lock, new key each time',
   'lock, one key': 'Lock, one key for all',
-  'actor, warm': 'Actor call, 1,000 actors',
-  'actor, new': 'Actor call, new actor each time',
-  'actor, one': 'Actor call, one actor for all',
   'once, new keys': '`once`, new key each time',
 };
 
@@ -50,8 +47,6 @@ export function matrixLosses(report: Report): string[] {
   return WORKLOAD_NAMES.flatMap((call) => {
     const plain = findFigure(report, CASE, PLAIN, `rate@${call}`)?.speed ?? 0;
     const factor = plain / readFigure(report, CASE, 'Postgres', `rate@${call}`).speed;
-    return factor < 1.05
-      ? []
-      : [`- **${LABELS[call]}, in Postgres mode:** ${PLAIN} is ${round(factor)} times as fast.`];
+    return formatLoss(`${LABELS[call]}, in Postgres mode`, [[PLAIN, factor]]);
   });
 }

@@ -50,12 +50,6 @@ const ROWS: readonly Row[] = [
     { variant: 'postgres, not durable', column: 'Not durable', name: 'advisory lock' },
   ]),
   ...atBothLevels('Lock, new key each time', 'locks/new', [POSTGRES, REDLOCK], false),
-  {
-    label: 'One actor, 64 callers',
-    caseName: 'actors/hot',
-    figure: 'rate',
-    peers: [{ variant: 'Postgres row', column: 'Postgres' }],
-  },
   { label: 'Call on one thread', caseName: 'otp/call/100', figure: 'rate', peers: [BEAM] },
   { label: 'Call across threads', caseName: 'otp/threads', figure: 'many', peers: [BEAM] },
   { label: 'Call across nodes', caseName: 'otp/nodes', figure: 'many', peers: [BEAM] },
@@ -130,6 +124,14 @@ export function readRows(report: Report): RowResult[] {
 
 export function describePeer({ column, name }: PeerResult): string {
   return column === 'Not durable' ? `${name} (not durable)` : name;
+}
+
+/** Returns a list item if one of the systems is faster than quorate. Each factor is its speed divided by quorate's. */
+export function formatLoss(label: string, factors: readonly (readonly [system: string, factor: number])[]): string[] {
+  // A difference that rounds to a factor of 1 is a tie.
+  const faster = factors.filter(([, factor]) => factor >= 1.05);
+  const facts = faster.map(([system, factor]) => `${system} is ${round(factor)} times as fast`);
+  return facts.length === 0 ? [] : [`- **${label}:** ${facts.join('; ')}.`];
 }
 
 /** A third digit would suggest more precision than the runs have. */

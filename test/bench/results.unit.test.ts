@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { actorCases } from '../../bench/results/actors.ts';
 import { drawChart } from '../../bench/results/chart.ts';
 import { formatResults, updateReadme, type Results } from '../../bench/results/markdown.ts';
 import { matrixCase } from '../../bench/results/matrix.ts';
@@ -20,7 +21,7 @@ const results: Results = {
   date: '2027-01-01',
   processor: 'CPU',
   versions: [],
-  cases: [...rowCases(), matrixCase()].map(({ name, about, variants, figures }) => ({
+  cases: [...rowCases(), matrixCase(), ...actorCases()].map(({ name, about, variants, figures }) => ({
     name,
     about,
     ratios: [],
@@ -43,6 +44,23 @@ test('the matrix has each call in each mode, and another version of Node.js gets
   assert.match(page, /^\| Increment, one key for all( \| 1,000\/s, 1 ms){5} \|$/m);
   assert.match(page, /^\| Operation \| quorate, Node v20.0.0 \| quorate, Node v18.0.0 \|/m);
   assert.match(page, /^\| Write, 64 callers \| \*\*4,000\/s\*\* \| 4,000\/s \| 1,000\/s /m);
+});
+
+test('each system has a row among the counters or the job queues, and a faster one is listed as a loss', () => {
+  const cases = results.cases.map((one) => ({
+    ...one,
+    variants: one.variants.map((variant) => {
+      const rate = { unit: 'per_s', ...summarize([3000]) } as const;
+      return variant.name === 'DBOS' ? { ...variant, figures: { ...variant.figures, rate } } : variant;
+    }),
+  }));
+  const page = formatResults({ ...results, cases });
+  assert.match(page, /^\| workerd \| 1,000\/s \| 1,000\/s \| 1 ms \| HTTP \|/m);
+  assert.match(page, /^\| Restate \| 1,000\/s \| HTTP \|/m);
+  assert.deepEqual(page.match(/^- .*DBOS is .*/gm), [
+    '- **Counter, 1,000 keys (quorate, Postgres mode):** DBOS is 3 times as fast.',
+    '- **Job queue, jobs handled (quorate, Postgres mode):** DBOS is 3 times as fast.',
+  ]);
 });
 
 test('the chart has a bar for every peer in every row', () => {
@@ -72,6 +90,7 @@ test('each target is listed as met, missed or not measured', () => {
   assert.match(page, /^\| Calls, local, to the floor \| actors\/call \| 3.00 \| at least 0.5 \| met \|$/m);
   assert.match(page, /^\| Ordered messages, on Postgres.* \| at least 8 \| missed \|$/m);
   assert.match(page, /^\| Latency of one caller.* \| at most 2 \| missed \|$/m);
+  assert.match(page, /^## Targets of limits.*\n\nMeasured on Node v20.0.0.[^#]*actors\/fairness \| 3.00 .* met \|$/m);
   assert.match(page, /^\| Sends, Paxos, to the baseline .* \| not measured \|$/m);
 });
 
