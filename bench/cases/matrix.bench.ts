@@ -10,7 +10,8 @@ import { PLAIN_COUNTS, WORKLOAD_NAMES, type WorkloadName } from '../load/workloa
 const INSTANCES = 3;
 const WARMUP_MS = 2000;
 const MEASURE_MS = 1000;
-const ALONE_MS = 300;
+/** The cleanup after a burst slows a single caller, and it would fill a much shorter measurement. */
+const ALONE_MS = 1000;
 
 export const PLAIN = 'plain Postgres';
 
@@ -25,7 +26,10 @@ async function startOurs(mode: Mode, count: number): Promise<Started[]> {
     const instance = forkEmpty();
     return { instance, names: await instance.startWorkloads(options) };
   };
-  return Promise.all((await optionsOf(mode, count)).map(start));
+  const all = await optionsOf(mode, count);
+  // In local mode, the instance that starts first holds the data.
+  const holder = mode === 'local' ? [await start(all.shift() as QuorateOptions)] : [];
+  return [...holder, ...(await Promise.all(all.map(start)))];
 }
 
 async function startPlain(count: number): Promise<Started[]> {
@@ -46,10 +50,16 @@ async function rateOf(size: Size, all: readonly Started[], name: WorkloadName, c
   return (await drive(size.of(MEASURE_MS, 0))).reduce((sum, { rate }) => sum + rate, 0);
 }
 
+/** The single caller is on the last instance, which does not hold the data in local mode. */
 async function measureAll(size: Size, all: readonly Started[]): Promise<Samples> {
-  const [{ instance, names }] = all as [Started];
+  const { instance, names } = all.at(-1) as Started;
   const samples: Record<string, number[]> = {};
-  for (const name of names) {
+  // Large values come last, because the compaction of their logs would slow the calls after them.
+  const isLarge = (name: WorkloadName): number => Number(name.endsWith('100 KB'));
+  const ordered = [...names].sort((a, b) => isLarge(a) - isLarge(b));
+  // Without this round, the first call would also pay for optimizing the code that all calls share.
+  await rateOf(size, all, ordered[0] as WorkloadName, size.smoke ? INSTANCES : CALLERS);
+  for (const name of ordered) {
     samples[`rate@${name}`] = [await rateOf(size, all, name, size.smoke ? INSTANCES : CALLERS)];
     samples[`p50@${name}`] = [(await instance.drive(name, 1, size.of(ALONE_MS, 0))).p50];
   }
