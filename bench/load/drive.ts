@@ -4,6 +4,9 @@ import { quantileOf, sortNumbers } from '../statistics.ts';
 
 /** Code that runs once per event loop turn is optimized only after thousands of turns. */
 export const WARMUP_MS = 5000;
+/** A caller's request takes at least one turn, so a fast system is warm sooner. */
+const WARMUP_REQUESTS = 5000;
+const WARMUP_MIN_MS = 2000;
 const MEASURE_MS = 2000;
 /** A measurement is divided into this many throughput samples. */
 const WINDOWS = 6;
@@ -24,7 +27,10 @@ let nextRequest = 0;
 
 /** Warms up and then measures, with the same number of callers. */
 export async function driveWarm(size: Size, callers: number, request: Request): Promise<Load> {
-  await driveFor(size.of(WARMUP_MS, 0), callers, request);
+  const firstMs = size.of(WARMUP_MIN_MS, 0);
+  const requestsEach = (await driveFor(firstMs, callers, request)).length / callers;
+  const restMs = Math.min(size.of(WARMUP_MS, 0), (firstMs * WARMUP_REQUESTS) / requestsEach) - firstMs;
+  if (restMs > 0) await driveFor(restMs, callers, request);
   const start = performance.now();
   const done = await driveFor(size.of(MEASURE_MS, 20), callers, request);
   return summarizeLoad(done, start, size.of(MEASURE_MS / WINDOWS, Infinity));
