@@ -86,7 +86,7 @@ async function withBacklog(
   await members[0]?.setPaused('job', false);
 }
 
-/** The two types alternate, and their first rounds only warm up. */
+/** The two types alternate, and their first round only warms up. */
 function measureCost(method: Method, keys: number, count: number): Measure {
   return async (members, size) => {
     const [each, sends] = [size.of(count / members.length, 5), { tenant: 't', groups: 100, keys, method, ms: 0 }];
@@ -94,7 +94,7 @@ function measureCost(method: Method, keys: number, count: number): Measure {
     await onAll(members, (member) =>
       member.define('plain', {}, false).then(() => member.define('limited', ALL_LIMITS, true)),
     );
-    for (let round = size.smoke ? 0 : -2; round < size.of(5, 1); round++)
+    for (let round = size.smoke ? 0 : -1; round < size.of(4, 1); round++)
       for (const type of ['plain', 'limited'] as const) {
         const startMs = performance.now();
         await onAll(members, (member) => member.send(type, sends, each, CALLERS));
@@ -171,8 +171,8 @@ const measureStreams: Measure = async (members, size) => {
 };
 
 const COSTS = [
-  ...MODES.map((mode) => variantOf('messages to 1,000 actors', mode, measureCost('count', 1000, 24_000))),
-  variantOf('tasks of 1,000 actors', 'Postgres', measureCost('task', 1000, 12_000)),
+  ...MODES.map((mode) => variantOf('messages to 1,000 actors', mode, measureCost('count', 1000, 9000))),
+  variantOf('tasks of 1,000 actors', 'Postgres', measureCost('task', 1000, 4500)),
   variantOf('async messages to one actor', 'Postgres', measureCost('work', 1, 600)),
 ];
 const RATES = [
