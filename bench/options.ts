@@ -7,7 +7,7 @@ const OPTIONS = {
   all: { type: 'boolean', about: 'run every case (about 90 minutes)' },
   results: {
     type: 'boolean',
-    about: 'run the comparisons and the cases with targets (about 40 minutes), then --render',
+    about: 'run the comparisons and the cases with targets (about 35 minutes), then --render',
   },
   beside: { type: 'string', value: 'NODE', about: 'with --results, also measure quorate with this Node.js executable' },
   ours: { type: 'boolean', about: "print only quorate's part of --results, as JSON" },

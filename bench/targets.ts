@@ -5,11 +5,26 @@ import { nameRatio, significant, type Report } from './report.ts';
 
 const HEADER = ['Comparison', 'Case', 'Ratio', 'Target', 'Result'];
 
-/** Adds the variants that the targets compare to these cases, and to further ones. Each runs for one pass. */
+/** The variants whose targets would make `--results` too long, by case. Running the case by its name measures them. */
+const UNPUBLISHED: Readonly<Record<string, RegExp>> = {
+  'actors/call': /^baseline, (Paxos|on Redis)/,
+  'actors/transfer': /Paxos|Redis/,
+  'actors/delayed': /./,
+  'actors/many': /Paxos|Postgres|Redis/,
+  'actors/one': /./,
+  'actors/limit-cost': /local|Paxos|Redis/,
+  'actors/rate': /local|Paxos|Redis/,
+};
+
+export const PARTLY_PUBLISHED: readonly string[] = Object.keys(UNPUBLISHED);
+
+/** Adds the variants that the published targets compare to these cases, and to further ones. Each runs for one pass. */
 export function withTargets(cases: readonly BenchCase[]): BenchCase[] {
   return benchCases.flatMap(({ name, ratios = [] }) => {
     const given = cases.find((one) => one.name === name)?.variants.map((variant) => variant.name) ?? [];
-    const names = [...given, ...ratios.flatMap(({ target, of, to }) => (target === undefined ? [] : [of, to]))];
+    const pairs = ratios.flatMap(({ target, of, to }) => (target === undefined ? [] : [[of, to]]));
+    const published = pairs.filter((pair) => !pair.some((variant) => UNPUBLISHED[name]?.test(variant) === true));
+    const names = [...given, ...published.flat()];
     return names.length === 0 ? [] : [selectVariants(name, names, 1)];
   });
 }

@@ -3,7 +3,7 @@ import { actorJobCases } from '../cases/actor-jobs.bench.ts';
 import { INSTALL_COMMAND } from '../load/packages.ts';
 import { RESTATE_PARTITIONS } from '../load/restate.ts';
 import { formatFooter, type Report } from '../report.ts';
-import { readTargets } from '../targets.ts';
+import { PARTLY_PUBLISHED, readTargets } from '../targets.ts';
 import { actorLosses, COUNTERS, QUEUES, readActorCalls, readComparison } from './actors.ts';
 import { matrixLosses, readMatrix } from './matrix.ts';
 import { COLUMNS, describePeer, formatLoss, readOurs, readRows, type Column, type RowResult } from './rows.ts';
@@ -58,6 +58,9 @@ npm run bench -- --results
 With \`--baseline DIR\`, it also measures the earlier release that is installed there.
 With \`--beside NODE\`, it measures quorate's column of the first table again with that executable.
 The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
+To limit its duration, it omits some or all targets of ${PARTLY_PUBLISHED.join(', ')}.
+\`npm run bench -- CASE\` measures every target of a case.
+
 All systems store their data in the temporary directory. If that directory is in memory, set \`TMPDIR\` to a directory on a disk.
 \`npm run bench\` measures only quorate and needs only Node.js. \`npm run bench -- --help\` lists the other cases.
 `;
@@ -143,7 +146,7 @@ const ACTOR_METHOD = `A ratio compares rates, unless its row names a latency (p5
 local mode and on three in the other modes. The comparisons with job queues use one instance.
 The floor does only the commits and socket writes that owned shards require. The baseline is an earlier release.`;
 
-const JOB_METHOD = `These cases use three instances.
+const JOB_METHOD = `These cases use three instances in Postgres mode.
 
 - **actors/limit-cost** divides the rate of a type with all four limits by the rate of a type without limits.
 - **actors/rate** runs a backlog under a rate limit. It counts the starts in the busiest second, and the average starts per second.

@@ -94,6 +94,16 @@ test('each target is listed as met, missed or not measured', () => {
   assert.match(page, /^\| Sends, Paxos, to the baseline .* \| not measured \|$/m);
 });
 
+test('the published run omits the slowest targets, but keeps the variants that its tables show', () => {
+  const variantsOf = (caseName: string): string[] | undefined =>
+    withTargets(actorCases())
+      .find(({ name }) => name === caseName)
+      ?.variants.map(({ name }) => name);
+  assert.deepEqual(variantsOf('actors/many'), ['quorate, local', 'baseline, local']);
+  assert.equal(variantsOf('actors/one'), undefined);
+  assert.ok(variantsOf('actors/call')?.includes('quorate, on Redis'));
+});
+
 test('a report that lacks a figure is refused', () => {
   assert.throws(() => readRows({ ...results, cases: results.cases.slice(1) }), /kv\/durable/);
 });
