@@ -5,7 +5,7 @@ import { RESTATE_PARTITIONS } from '../load/restate.ts';
 import { formatFooter, type Report } from '../report.ts';
 import { PARTLY_PUBLISHED, readTargets } from '../targets.ts';
 import { actorLosses, COUNTERS, QUEUES, readActorCalls, readComparison } from './actors.ts';
-import { matrixLosses, readMatrix } from './matrix.ts';
+import { describeSlowCalls, matrixLosses, readMatrix } from './matrix.ts';
 import { COLUMNS, describePeer, formatLoss, readOurs, readRows, type Column, type RowResult } from './rows.ts';
 
 export interface Results extends Report {
@@ -109,7 +109,7 @@ export function formatResults(results: Results): string {
   const section = (title: string, cells: readonly (readonly string[])[], method: string): string =>
     cells.length === 0 ? '' : `## ${title}\n\n${measured}\n\n${formatTable(cells)}\n\n${method}\n\n`;
   const sections = [
-    section('Every call in every mode', readMatrix(results), MATRIX_METHOD),
+    section('Every call in every mode', readMatrix(results), `${MATRIX_METHOD}\n\n${describeSlowCalls(results)}`),
     section('Durable actors', readComparison(results, COUNTERS), COUNTER_METHOD),
     section('Job queues', readComparison(results, QUEUES), QUEUE_METHOD),
     section('Targets of the store', targetsOf(results, 'store'), STORE_METHOD),
@@ -164,7 +164,7 @@ function targetsOf(results: Results, topic: 'store' | 'actors' | 'jobs'): string
 function compareNodes({ node, beside }: Results): string {
   if (beside === undefined) return '';
   const reason = `On Node 20, \`AsyncLocalStorage\` adds a cost to every promise, so a call with many steps, such as a lock with a new key, loses most.
-The option [\`implicitSelf: false\`](../docs/reference/options.md) avoids that cost.`;
+The option [\`implicitSelf: false\`](../docs/reference/options.md#threads-and-processes) avoids that cost.`;
   return `
 Only one column was measured on Node ${beside.node}. Compare the peers with the column for Node ${node}, on which their clients ran.
 ${beside.node.startsWith('v20.') ? reason : ''}

@@ -33,6 +33,17 @@ const results: Results = {
   })),
 };
 
+function withRate(name: string, figure: string, rate: number): Results {
+  const changed = { [figure]: { unit: 'per_s', ...summarize([rate]) } } as const;
+  const cases = results.cases.map((one) => ({
+    ...one,
+    variants: one.variants.map((variant) =>
+      variant.name === name ? { ...variant, figures: { ...variant.figures, ...changed } } : variant,
+    ),
+  }));
+  return { ...results, cases };
+}
+
 test('a lower rate of a peer is a win, and a lower latency of a peer is listed as a loss', () => {
   const losses = formatResults(results).match(/^- \*\*.*as fast.*/gm) ?? [];
   assert.equal(losses.length, 4);
@@ -46,15 +57,14 @@ test('the matrix has each call in each mode, and another version of Node.js gets
   assert.match(page, /^\| Write, 64 callers \| \*\*4,000\/s\*\* \| 4,000\/s \| 1,000\/s /m);
 });
 
+test('a call is listed as slow only if its figures say so', () => {
+  assert.doesNotMatch(formatResults(results), /times slower/);
+  const slow = formatResults(withRate('Redis', 'rate@once, new keys', 125)).match(/^- .* times slower in [^.]*/gm);
+  assert.deepEqual(slow, ['- **`once`, new key each time** is 8 times slower in Redis mode']);
+});
+
 test('each system has a row among the counters or the job queues, and a faster one is listed as a loss', () => {
-  const cases = results.cases.map((one) => ({
-    ...one,
-    variants: one.variants.map((variant) => {
-      const rate = { unit: 'per_s', ...summarize([3000]) } as const;
-      return variant.name === 'DBOS' ? { ...variant, figures: { ...variant.figures, rate } } : variant;
-    }),
-  }));
-  const page = formatResults({ ...results, cases });
+  const page = formatResults(withRate('DBOS', 'rate', 3000));
   assert.match(page, /^\| workerd \| 1,000\/s \| 1,000\/s \| 1 ms \| HTTP \|/m);
   assert.match(page, /^\| Restate \| 1,000\/s \| HTTP \|/m);
   assert.deepEqual(page.match(/^- .*DBOS is .*/gm), [
