@@ -6,7 +6,7 @@ import type { BenchCase, Ratio, Samples, Target, Variant } from '../case.ts';
 import type { InstanceOptions, SystemName } from '../load/actor-peer.ts';
 import { withFleet, type Fleet } from '../load/actors/fleet.ts';
 import { startRestateCounters } from '../load/actors/on-others.ts';
-import type { WorkloadName } from '../load/actors/workloads.ts';
+import { KEYS, type WorkloadName } from '../load/actors/workloads.ts';
 import { missingBaseline } from '../load/baseline.ts';
 import { missingDbos } from '../load/dbos.ts';
 import { MISSING, MODES, optionsOf, type Mode } from '../load/modes.ts';
@@ -115,7 +115,11 @@ function countersOn(
   start: () => Promise<InstanceOptions>,
   name: string = system,
 ): Variant {
-  const measure = (fleet: Fleet): Promise<Samples> => measureCounters(fleet, system);
+  const measure = async (fleet: Fleet): Promise<Samples> => {
+    // A system that is slow to create a counter might not reach every key during the warm-up.
+    await fleet.complete('call', fleet.size.of(KEYS, 1));
+    return measureCounters(fleet, system);
+  };
   return { name, missing, run: async (size) => withFleet(system, [await start()], size, measure) };
 }
 
