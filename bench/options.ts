@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import type { BenchCase } from './case.ts';
 import { INSTALL_COMMAND } from './load/packages.ts';
+import { OFFLINE_COMMAND } from './load/restate.ts';
 
 const OPTIONS = {
   all: { type: 'boolean', about: 'run every case (about 90 minutes)' },
@@ -178,6 +179,9 @@ export function describeUsage(caseNames: readonly string[]): string {
     '',
     'The comparisons with job queues, DBOS, Restate and workerd need Node.js 24 and packages that npm ci omits:',
     `  ${INSTALL_COMMAND}`,
+    '',
+    'Restate checks for updates, so it runs only without a network. On Linux, root gets such a shell with:',
+    `  ${OFFLINE_COMMAND}`,
     '',
     'The directory of --baseline needs a release and its drivers:',
     '  npm install --prefix DIR quorate@VERSION pg ioredis',

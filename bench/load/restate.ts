@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { createServer, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import { createRequire } from 'node:module';
+import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { createDirectory } from './directory.ts';
 import { loadPackage, missingPackage } from './packages.ts';
@@ -25,8 +26,17 @@ export const RESTATE_PARTITIONS = 4;
 const HOST = '127.0.0.1';
 const OBJECT = 'bench';
 
+/** Starts a shell that has only a loopback interface. It needs Linux and root. */
+export const OFFLINE_COMMAND = "unshare --net sh -c 'ip link set lo up && exec sh'";
+
 export const missingRestate = (): string | null =>
-  missingPackage('@restatedev/restate-sdk') ?? missingPackage('@restatedev/restate-server');
+  missingPackage('@restatedev/restate-sdk') ?? missingPackage('@restatedev/restate-server') ?? refuseNetwork();
+
+/** The server asks GitHub for its latest release at every start, even with `disable-telemetry`. */
+function refuseNetwork(): string | null {
+  const isOffline = Object.values(networkInterfaces()).every((addresses) => addresses?.every((one) => one.internal));
+  return isOffline ? null : 'Restate checks for updates, so it is measured only without a network (see --help)';
+}
 
 /** Serves a virtual object and resolves to its URL. A POST to `URL/KEY/HANDLER` calls it, and `/send` only enqueues. */
 export async function startRestate<Input>(handlers: Handlers<Input>): Promise<string> {

@@ -1,7 +1,7 @@
 /** Generates the text of RESULTS.md and the performance tables of the README. */
 import { actorJobCases } from '../cases/actor-jobs.bench.ts';
 import { INSTALL_COMMAND } from '../load/packages.ts';
-import { RESTATE_PARTITIONS } from '../load/restate.ts';
+import { OFFLINE_COMMAND, RESTATE_PARTITIONS } from '../load/restate.ts';
 import { formatFooter, type Report } from '../report.ts';
 import { PARTLY_PUBLISHED, readTargets } from '../targets.ts';
 import { actorLosses, COUNTERS, QUEUES, readActorCalls, readComparison } from './actors.ts';
@@ -48,14 +48,17 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 
 ## Reproducing the results
 
-Install Node.js 24, etcd, Postgres, Redis and Erlang/OTP, and then run:
+Install Node.js 24, etcd, Postgres, Redis and Erlang/OTP, run \`npm run build\`, and then:
 
 \`\`\`sh
 ${INSTALL_COMMAND}
+${OFFLINE_COMMAND}
 npm run bench -- --results
 \`\`\`
 
-With \`--baseline DIR\`, it also measures the earlier release that is installed there.
+The second command needs root, and opens a shell without a network. Restate checks for updates at every start, so it is not run with one.
+
+With \`--baseline DIR\`, the run also measures the earlier release that is installed there.
 With \`--beside NODE\`, it measures quorate's column of the first table again with that executable.
 The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
 To limit its duration, it omits some or all targets of ${PARTLY_PUBLISHED.join(', ')}.
@@ -163,7 +166,7 @@ function targetsOf(results: Results, topic: 'store' | 'actors' | 'jobs'): string
 
 function compareNodes({ node, beside }: Results): string {
   if (beside === undefined) return '';
-  const reason = `On Node 20, \`AsyncLocalStorage\` adds a cost to every promise, so a call with many steps, such as a lock with a new key, loses most.
+  const reason = `On Node 20, \`AsyncLocalStorage\` adds a cost to every promise, which adds up in a call with many steps, such as a lock with a new key.
 The option [\`implicitSelf: false\`](../docs/reference/options.md#threads-and-processes) avoids that cost.`;
   return `
 Only one column was measured on Node ${beside.node}. Compare the peers with the column for Node ${node}, on which their clients ran.
