@@ -41,7 +41,7 @@ Each peer is driven by its usual Node.js client: \`etcd3\` (gRPC), \`pg\`, \`ior
 ## Limits of this comparison
 
 - All servers and the load generator share one machine and one disk, and there is no network delay.
-- Every server listens on loopback. DBOS and Restate run with their telemetry turned off.
+- The run has only a loopback interface, and the telemetry of DBOS and Restate is turned off.
 - quorate is embedded, so its caller is one of the voters. The caller of etcd, Postgres, Redis, Restate or workerd sends every request over a socket.
 - quorate batches concurrent requests. The other clients send requests individually, and their CPU time counts against the peer.
 - Absolute figures vary between runs. Compare the figures within a row, and treat small differences as a tie.
@@ -56,7 +56,7 @@ ${OFFLINE_COMMAND}
 npm run bench -- --results
 \`\`\`
 
-The second command needs root, and opens a shell without a network. Restate checks for updates at every start, so it is not run with one.
+The second command needs root, and opens a shell without a network. The run requires that, because Restate checks for updates at every start.
 
 With \`--baseline DIR\`, the run also measures the earlier release that is installed there.
 With \`--beside NODE\`, it measures quorate's column of the first table again with that executable.
@@ -87,7 +87,7 @@ The callers share one OS process, unless a row names three instances. With three
 - **DBOS** has no actors. A call is a workflow with one step that updates a row, and DBOS also records the workflow and the step.
 - **Plain \`UPDATE\`** is one prepared statement, with a connection per caller.
 
-The figures of workerd and Restate include an HTTP request for each call, which a library does not need.`;
+"In process" means a library, which talks to its disk or database directly. The figures of workerd and Restate also include an HTTP request for each call.`;
 
 const QUEUE_METHOD = `64 callers enqueue jobs for 1,000 keys, in the OS process of the only worker. Each job has its own call, which returns when the job is synced.
 The bulk calls of the queues would be faster. All systems except BullMQ start the jobs of a key in order, and the run checks that order.
@@ -166,7 +166,7 @@ function targetsOf(results: Results, topic: 'store' | 'actors' | 'jobs'): string
 
 function compareNodes({ node, beside }: Results): string {
   if (beside === undefined) return '';
-  const reason = `On Node 20, \`AsyncLocalStorage\` adds a cost to every promise, which adds up in a call with many steps, such as a lock with a new key.
+  const reason = `On Node 20, \`AsyncLocalStorage\` slows every promise, which matters more in a call with many steps, such as a lock with a new key.
 The option [\`implicitSelf: false\`](../docs/reference/options.md#threads-and-processes) avoids that cost.`;
   return `
 Only one column was measured on Node ${beside.node}. Compare the peers with the column for Node ${node}, on which their clients ran.
