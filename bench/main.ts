@@ -79,12 +79,12 @@ async function runResults(options: BenchOptions): Promise<number> {
   const cases = withTargets([...rowCases(), matrixCase(), ...actorCases()]);
   const missing = new Set(cases.flatMap(({ variants }) => variants.flatMap((variant) => variant.missing?.() ?? [])));
   if (missing.size > 0) throw new Error(`--results needs every peer: ${[...missing].join('; ')}`);
+  // The cases of the first table run early, so this order keeps its two columns close in time.
+  const besideReport = beside === null ? undefined : measureWith(beside, smoke);
   const report = await measure(cases, options);
   process.stdout.write(formatReport(report) + formatTargets(report));
   if (hasFailed(report)) return 1;
-  process.stdout.write(
-    `Wrote ${await saveResults(report, beside === null ? undefined : measureWith(beside, smoke))}\n`,
-  );
+  process.stdout.write(`Wrote ${await saveResults(report, besideReport)}\n`);
   return 0;
 }
 

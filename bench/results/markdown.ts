@@ -59,7 +59,7 @@ npm run bench -- --results
 The second command needs root, and opens a shell without a network. The run requires that, because Restate checks for updates at every start.
 
 With \`--baseline DIR\`, the run also measures the earlier release that is installed there.
-With \`--beside NODE\`, it measures quorate's column of the first table again with that executable.
+With \`--beside NODE\`, it measures quorate's column of the first table with that executable.
 The command generates this page, the chart and \`results.json\`, which also has quartiles and p99 latencies.
 To limit its duration, it omits some or all targets of ${PARTLY_PUBLISHED.join(', ')}.
 \`npm run bench -- CASE\` measures every target of a case.
@@ -166,10 +166,11 @@ function targetsOf(results: Results, topic: 'store' | 'actors' | 'jobs'): string
 
 function compareNodes({ node, beside }: Results): string {
   if (beside === undefined) return '';
-  const reason = `On Node 20, \`AsyncLocalStorage\` slows every promise, which matters more in a call with many steps, such as a lock with a new key.
-The option [\`implicitSelf: false\`](../docs/reference/options.md#threads-and-processes) avoids that cost.`;
+  const reason = `On Node 20, \`AsyncLocalStorage\` slows every promise, unless [\`implicitSelf\`](../docs/reference/options.md#threads-and-processes) is off.
+The run does not show how much of the gap between the two columns has that cause.`;
   return `
-Only one column was measured on Node ${beside.node}. Compare the peers with the column for Node ${node}, on which their clients ran.
+Only one column was measured on Node ${beside.node}, in a separate pass before the others.
+Compare the peers with the column for Node ${node}, on which their clients ran.
 ${beside.node.startsWith('v20.') ? reason : ''}
 `;
 }
