@@ -1,6 +1,6 @@
 /**
- * Reads settings from environment variables. Shells, Docker, systemd and `node --env-file` each leave different parts of
- * an env file in the names and values: quotes, spaces, a CR or a byte order mark. The reader removes them.
+ * Reads settings from environment variables. Shells, Docker, systemd and `node --env-file` each leave different parts
+ * of an env file in the names and values: quotes, spaces, a CR or a byte order mark. The reader removes them.
  */
 
 const PADDING = /^[\s\p{Cf}]+|[\s\p{Cf}]+$/gu;

@@ -117,7 +117,7 @@ test('all hosts report their shards and running work, and a silent one is named'
       const { tasks } = await listRunningTasks(currentScheduler(), TYPE);
       assert.deepEqual(
         tasks.map(({ key, method, args, progress, attempt, node }) => [key, method, args, progress, attempt, node]),
-        [['a', 'task', ['20000'], '{ done: 3 }', 1, owner.name]],
+        [['a', 'task', ['20000'], '{ done: 3 }', 1, `${owner.name}@127.0.0.1`]],
       );
       assert.deepEqual(
         (await inspect()).inbox.map(({ method, status, progress }) => [method, status, progress]),
@@ -132,5 +132,5 @@ test('all hosts report their shards and running work, and a silent one is named'
     });
     cluster.cut(owner);
     const { silentHosts, total } = await other.run(() => listRunningTasks(currentScheduler(), TYPE));
-    assert.deepEqual([silentHosts, total], [[owner.name], 0]);
+    assert.deepEqual([silentHosts, total], [[`${owner.name}@127.0.0.1`], 0]);
   }));
