@@ -7,7 +7,7 @@ import { postgresArchive } from './archive.ts';
 import { Client, type PgModule, type Query, type Statement } from './client.ts';
 import { postgresError } from './error-messages.ts';
 import type { Connect } from './exchange.ts';
-import { asRefused, describeFailure, isRefusal } from './failures.ts';
+import { asRefused, describeFailure, isFormerRunning, isRefusal } from './failures.ts';
 import { prepareNamespace } from './migration.ts';
 import { BUSY, prepareSchema } from './schema.ts';
 import type { PostgresSettings } from './settings.ts';
@@ -76,10 +76,12 @@ async function prepare(pg: PgModule, settings: PostgresSettings, host: OpeningHo
       await prepareNamespace(query, schema, namespace);
       return schema;
     } catch (error) {
-      if (isRefusal(error) || signal.aborted) throw error;
+      // An earlier version that has just stopped seems to be running for a few seconds.
+      const mayPass = isFormerRunning(error) && env.now() < untilMs;
+      if ((isRefusal(error) && !mayPass) || signal.aborted) throw error;
       if (error === BUSY) untilMs = env.now() + START_MS;
       const why = describeFailure(error as Error).replace(/\.$/, '');
-      if (env.now() >= untilMs)
+      if (env.now() >= untilMs && !mayPass)
         throw externalError('backend_unreachable', { backend: 'postgres', timeoutMs: START_MS, why }, error);
     } finally {
       client.close();

@@ -53,7 +53,7 @@ export const POSTGRES_ERRORS = {
     'No schema of the search path exists for this user. Add schema=NAME to the URL.',
   ],
   postgres_former_running: [
-    'no_quorum',
+    'backend_unavailable',
     'An earlier version of quorate is using this namespace. To upgrade, stop all instances, then start the new ones.',
   ],
   postgres_several_schemas: [

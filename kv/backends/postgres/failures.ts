@@ -54,6 +54,10 @@ export function isRefusal(error: unknown): boolean {
   return hasCode(error, 'backend_unavailable');
 }
 
+export function isFormerRunning(error: unknown): boolean {
+  return error instanceof QuorateError && error.details['condition'] === 'postgres_former_running';
+}
+
 /** Returns null unless the server has rejected a statement for a reason that lasts. `error` has been explained. */
 export function asRefused(error: Error): Refused | null {
   const cause = error instanceof QuorateError ? error.cause : error;

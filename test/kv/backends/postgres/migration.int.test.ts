@@ -19,7 +19,7 @@ import { repositoryRoot } from '../../../../scripts/repository.ts';
 import { errorWith } from '../../../kit/errors.ts';
 import { PostgresServer, skipWithoutPostgres, type Database } from '../../../kit/postgres.ts';
 import { WHOLE_FILE } from '../../../kit/programs.ts';
-import { isSoak } from '../../../kit/soak.ts';
+import { isSoak, unlessSoak } from '../../../kit/soak.ts';
 import { until } from '../../../kit/wait.ts';
 import { startInstances, type Instance } from '../../node/instances/store.ts';
 import { FORMAT_1, writeAsFormat1 } from './format-1.ts';
@@ -175,10 +175,23 @@ describe('a namespace of format 2', { skip }, () => {
     );
   });
 
+  it('refuses a start with the upgrade step while the old version keeps writing', { skip: unlessSoak }, async (t) => {
+    const db = await createNamespace();
+    let writing: Promise<unknown> = Promise.resolve();
+    const write = (): void => void (writing = db.query(`UPDATE quorate_batches SET written = ${CLOCK}`));
+    const timer = setInterval(write, 500);
+    t.after(() => (clearInterval(timer), writing));
+    write();
+    await assert.rejects(
+      startInstances(t, 1, { postgres: db.urlOf(), namespace: 'app' }),
+      errorWith('backend_unavailable', { condition: 'postgres_former_running' }),
+    );
+  });
+
   it('is upgraded when the old version has stopped writing, which then cannot write', async () => {
     const db = await createNamespace();
     await db.query(`UPDATE quorate_batches SET written = ${CLOCK} + 3000000`);
-    await assert.rejects(migrate(db), errorWith('no_quorum', { condition: 'postgres_former_running' }));
+    await assert.rejects(migrate(db), errorWith('backend_unavailable', { condition: 'postgres_former_running' }));
     await db.query(writeBatch(3) + WAIT);
     await migrate(db);
     await db.query(writeBatch(4));
@@ -240,7 +253,7 @@ describe('a migration', { skip }, () => {
 
   it('waits until the old version has stopped writing', async (t) => {
     const db = await server.createDatabase(`${tablesOf(20)} ${writeAsFormat1('app')}`);
-    await assert.rejects(migrate(db), errorWith('no_quorum', { condition: 'postgres_former_running' }));
+    await assert.rejects(migrate(db), errorWith('backend_unavailable', { condition: 'postgres_former_running' }));
     await db.query(writeAsFormat1('app'));
     const [{ counter = '' } = {}] = await db.query<{ counter?: string }>(
       "SELECT counter FROM quorate_namespaces WHERE namespace = 'app'",
