@@ -13,7 +13,7 @@ type Work = (quorate: Quorate, number: number) => Promise<void>;
 
 /**
  * Runs `work` on all three nodes concurrently, and resolves when all have finished. `main` is the URL of the example,
- * which is forked once per node.
+ * which is forked once per node. If one node is killed, the other two continue.
  */
 export async function onThreeNodes(main: string, work: Work): Promise<void> {
   const [, , number, cookie, dataDir] = process.argv;
@@ -24,7 +24,7 @@ export async function onThreeNodes(main: string, work: Work): Promise<void> {
   const secret = randomUUID();
   const nodes = ['1', '2', '3'].map((one) => fork(fileURLToPath(main), [one, secret, join(directory, one)]));
   const ended = Promise.all(nodes.map((node) => once(node, 'exit')));
-  const done = nodes.map((node) => Promise.race([once(node, 'message'), cleanExit(node)]));
+  const done = nodes.map((node) => Promise.race([once(node, 'message'), untilGone(node, nodes)]));
   try {
     await Promise.all(done);
   } finally {
@@ -56,8 +56,12 @@ async function runNode(number: number, cookie: string, dataDir: string, work: Wo
   process.exit();
 }
 
-/** Resolves if the node exits cleanly, for example after SIGTERM, and rejects otherwise. */
-async function cleanExit(node: ChildProcess): Promise<void> {
-  const [code] = (await once(node, 'exit')) as [number | null];
-  if (code !== 0) throw new Error(`a node of the example exited early with code ${code}`);
+/** Resolves when the node has exited. Rejects if it has failed, or if the nodes that are left have no quorum. */
+async function untilGone(node: ChildProcess, all: readonly ChildProcess[]): Promise<void> {
+  const [code, signal] = (await once(node, 'exit')) as [number | null, string | null];
+  if (code === 0) return;
+  if (signal === null) throw new Error(`A node of the example exited early with code ${code}.`);
+  if (all.filter(({ signalCode }) => signalCode !== null).length > 1)
+    throw new Error('Two of the three nodes were killed, so the third has no quorum.');
+  console.error(`The node with the pid ${node.pid} was ended by ${signal}. The other two nodes continue.`);
 }

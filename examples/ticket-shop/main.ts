@@ -1,10 +1,14 @@
 /**
  * A ticket shop that three nodes serve. Open the printed addresses in several tabs, and buy the same seat under two
- * names: one customer gets the ticket, and the other gets a refund. The actors are in shop.ts.
+ * names: one customer gets the ticket, and the other gets a refund. Kill one of the printed pids, and the other two
+ * nodes continue. The actors are in shop.ts.
+ *
+ * If a variable such as QUORATE_LOCAL or QUORATE_POSTGRES selects a mode, the command starts one instance on PORT.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { startQuorate } from 'quorate';
 import { hasCode } from 'quorate/runtime';
 import { onThreeNodes } from '../three-nodes.ts';
 import { PAGE } from './page.ts';
@@ -49,11 +53,19 @@ function fail(response: ServerResponse, error: Error): void {
   response.writeHead(isRefused ? 400 : 503, { 'content-type': 'text/plain; charset=utf-8' }).end(error.message);
 }
 
-await onThreeNodes(import.meta.url, async () => {
+async function openShop(port: number): Promise<void> {
   const server = createServer((request, response) => {
     serve(request, response).catch((error: Error) => fail(response, error));
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  console.log(`shop at http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  console.log(`shop at http://127.0.0.1:${(server.address() as AddressInfo).port}, pid ${process.pid}`);
   await once(server, 'close');
-});
+}
+
+if (['LOCAL', 'POSTGRES', 'REDIS', 'PEERS'].some((mode) => process.env[`QUORATE_${mode}`])) {
+  const quorate = await startQuorate();
+  await quorate.ready();
+  await openShop(Number(process.env.PORT ?? 0));
+} else {
+  await onThreeNodes(import.meta.url, () => openShop(0));
+}

@@ -37,7 +37,8 @@ export const PAGE = `<!doctype html>
   for (let seat = 1; seat <= ${SEATS}; seat++) {
     const button = hall.appendChild(element('button', seat));
     button.append(' ', element('small', 'free'));
-    button.onclick = () => buy(seat);
+    // The second click of a double-click is not another order.
+    button.onclick = ({ detail: clicks }) => clicks < 2 && buy(seat);
   }
 
   const events = new EventSource('/events?' + new URLSearchParams({ name }));

@@ -9,12 +9,16 @@ export const SEATS = 24;
 export const PRICE = 20;
 
 class Customer extends Actor {
-  state = { credit: 3 * PRICE };
+  /** `seats` are paid for and not refunded. */
+  state = { credit: 3 * PRICE, seats: [] as number[] };
 
   buy(seat: number): void {
     if (!Number.isInteger(seat) || seat < 1 || seat > SEATS) throw new RangeError('There is no such seat.');
+    // Two tabs place two different orders, so the idempotency key cannot prevent a second payment.
+    if (this.state.seats.includes(seat)) throw new RangeError(`You have already paid for seat ${seat}.`);
     if (this.state.credit < PRICE) throw new RangeError('You have no credit left.');
     this.state.credit -= PRICE;
+    this.state.seats.push(seat);
     this.emit(`You paid for seat ${seat}. Your credit is €${this.state.credit}.`);
     this.send(shows, SHOW).book(seat, this.key);
   }
@@ -26,6 +30,7 @@ class Customer extends Actor {
 
   refund(seat: number): void {
     this.state.credit += PRICE;
+    this.state.seats = this.state.seats.filter((paid) => paid !== seat);
     this.emit(`Seat ${seat} was already sold. Your credit is €${this.state.credit} again.`);
   }
 

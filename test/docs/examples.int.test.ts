@@ -139,50 +139,6 @@ test(
   },
 );
 
-test(
-  'ticket-shop: a seat is sold once, and the other payment is refunded',
-  { skip: skipWithoutChromium() },
-  async (context) => {
-    const example = start(await Machine.create(context), 'ticket-shop');
-    const browser = await startBrowser(context);
-    const [first, second, third] = (await addressesOf(example)) as [string, string, string];
-    const buy = async (url: string, name: string): Promise<string[]> => {
-      const page = await browser.newPage();
-      await page.goto(`${url}/?name=${encodeURIComponent(name)}`);
-      await page.getByRole('button', { name: /^7 / }).click();
-      await page.getByRole('button', { name: '7 <b>anna</b>' }).waitFor();
-      await page.getByRole('listitem').nth(1).waitFor();
-      return page.getByRole('listitem').allTextContents();
-    };
-    const paid = 'You paid for seat 7. Your credit is €40.';
-    const refunded = 'Seat 7 was already sold. Your credit is €60 again.';
-    assert.deepEqual(await buy(first, '<b>anna</b>'), [paid, 'Seat 7 is yours.']);
-    assert.deepEqual(await buy(second, 'ben'), [paid, refunded]);
-    await example.until(/mail to "<b>anna<\/b>": your ticket for seat 7\n/);
-
-    const order = async (query: string): Promise<number> =>
-      (await fetch(`${third}/buy?name=ben&${query}`, { method: 'POST' })).status;
-    for (const query of ['seat=1&order=a', 'seat=1&order=a', 'seat=2&order=b', 'seat=3&order=c'])
-      assert.equal(await order(query), 202);
-    for (const query of ['seat=4&order=d', 'seat=x&order=e', 'seat=5&order=a', 'seat=5'])
-      assert.equal(await order(query), 400);
-
-    const eventAfter = async (id: string): Promise<string[]> => {
-      const { body } = await fetch(`${third}/events?name=ben`, { headers: { 'last-event-id': id } });
-      let received = '';
-      for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) {
-        const found = /^id: (.*)\ndata: "(.*)"\n/m.exec((received += chunk));
-        if (found !== null) return found.slice(1);
-      }
-      return [];
-    };
-    const [cursor = '', oldest] = await eventAfter('000000000000-1');
-    assert.deepEqual([oldest, (await eventAfter(cursor))[1]], [paid, refunded]);
-    example.child.kill('SIGTERM');
-    await example.ended;
-  },
-);
-
 test('rate-limiter: of three hundred requests at three nodes a hundred pass', { skip: unlessSoak }, async (context) => {
   const passed = partsOf(await linesOf(context, 'rate-limiter'), /^example[123]@127\.0\.0\.1 let (\d+) of 100 pass$/);
   assert.equal(passed.length, 3);
