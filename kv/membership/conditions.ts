@@ -95,7 +95,7 @@ export function bucketConditions(state: State, roster: Roster, bucket: string): 
 /** Reports settings that differ from the cluster's. They do not block anything. */
 export function warnings({ settings }: State, { config, nodes }: Roster): Condition[] {
   const found: Condition[] = [];
-  if (config.size !== settings.clusterSize && settings.takesAnySize !== true)
+  if (![config.size, config.goal].includes(settings.clusterSize) && settings.takesAnySize !== true)
     found.push({ code: 'cluster_size_differs', configuredSize: settings.clusterSize, clusterSize: config.size });
   const inMemory = nodes.filter((node) => node.storage === 'memory' && !isGuest(node));
   if (config.storage === 'disk' && inMemory.length > 0 && !settings.isLocal)

@@ -56,6 +56,8 @@ export interface ClusterStatus {
   readonly backend?: BackendKind;
   /** The number of votes, including vacant ones. */
   readonly clusterSize: number;
+  /** The size to which a resize lets the cluster grow as new nodes start. It is absent once that size is reached. */
+  readonly targetSize?: number;
   /** Set in local mode. */
   readonly isLocal?: true;
   /** The number of connected members, including this node. Before the bootstrap, it counts the initial members. */
@@ -115,11 +117,12 @@ function beforeBootstrap(state: State): Facts {
 
 function factsFromRoster(state: State, roster: Roster): Facts {
   const { config, nodes, quorum, voters } = roster;
-  const { cluster, epoch, size, resetEpoch } = config;
+  const { cluster, epoch, size, goal, resetEpoch } = config;
   const members = config.members.map((member) => ({ name: member.name, state: memberState(roster, member, voters) }));
   return {
     cluster,
     clusterSize: size,
+    ...(goal === undefined ? {} : { targetSize: goal }),
     connected: members.filter(({ state }) => state !== 'missing').length,
     hasQuorum: availableMembers(state, roster).length >= quorum,
     isSettled: isSettled(state, roster),

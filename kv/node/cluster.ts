@@ -134,8 +134,8 @@ function checkResize(clusterSize: number): void {
  */
 export const Cluster: {
   /**
-   * Resolves to the agreed number of voters, whether or not they are connected. It is 0 in Postgres and Redis mode.
-   * Rejects with `no_cluster`.
+   * Resolves to the agreed number of voters, whether or not they are connected or have been started yet. It is 0 in
+   * Postgres and Redis mode. Rejects with `no_cluster`.
    *
    * ```ts
    * const size = await Cluster.clusterSize();
@@ -146,12 +146,13 @@ export const Cluster: {
    * Changes the number of voters, one agreed step at a time. Resolves when the cluster has that size and every
    * connected member has finished its state transfer.
    *
-   * - To grow, resize and then start the new node. A cluster of one needs the second node first.
+   * - To grow, resize and then start the new nodes. A vacant vote would cost a cluster of one its quorum, so it only
+   *   records the size, as `targetSize` in `status()`, and adds the votes as the nodes start.
    * - To shrink, stop a member and then resize. If there are non-voting nodes, resize first and stop the member while
    *   the call waits, so that none of them takes its vote. A cluster of two needs both members, and keeps this one.
    *
-   * Rejects with `badarg`, `no_cluster`, `resize_refused` (the two exceptions above), `timeout` (after 60 s by
-   * default), `aborted` and `stopped`. Completed steps remain in effect.
+   * Rejects with `badarg`, `no_cluster`, `resize_refused` (in local mode, or if one of two members is missing),
+   * `timeout` (after 60 s by default), `aborted` and `stopped`. Completed steps remain in effect.
    *
    * ```ts
    * await Cluster.resizeCluster(5);
@@ -222,7 +223,7 @@ export const Cluster: {
    */
   childSpec(options?: ClusterOptions): ChildSpec;
 } = {
-  clusterSize: async () => (await status()).clusterSize,
+  clusterSize: () => status().then(({ clusterSize, targetSize }) => targetSize ?? clusterSize),
   async resizeCluster(clusterSize, options) {
     checkResize(clusterSize);
     await request('resizeCluster', { kind: 'resize', clusterSize }, options);

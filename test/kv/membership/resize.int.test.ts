@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Quorate } from '../../../kv/index.ts';
+import { Cluster, type Quorate } from '../../../kv/index.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { until } from '../../kit/wait.ts';
 import { withCluster } from '../kit/in-process-cluster.ts';
@@ -64,6 +64,9 @@ test('a cluster of one stays available after a resize, and grows as the new node
     const a = await startReady(cluster, 1, { clusterSize: 1 });
     await putKeys(a);
     await resize(a, 3);
+    assert.equal(await a.node.run(Cluster.clusterSize), 3);
+    const { clusterSize, targetSize } = await a.node.run(Cluster.status);
+    assert.deepEqual([clusterSize, targetSize], [1, 3]);
     await assertKeys(a);
     const b = await startReady(cluster, 2, { clusterSize: 3, peers: namesOf(1) });
     await until(() => b.status?.members.length === 2);
@@ -76,7 +79,9 @@ test('a resize back to one withdraws the growth', () =>
   withCluster(async (cluster) => {
     const a = await startReady(cluster, 1, { clusterSize: 1 });
     await resize(a, 2);
+    assert.equal(await a.node.run(Cluster.clusterSize), 2);
     await resize(a, 1);
+    assert.equal(await a.node.run(Cluster.clusterSize), 1);
     const b = await startReady(cluster, 2, { clusterSize: 1, peers: namesOf(1) });
     assert.deepEqual(await b.ready(), { role: 'non-voter' });
   }));
