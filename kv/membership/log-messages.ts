@@ -136,11 +136,11 @@ function noQuorumText({ nodes, available, needed, joining, failed = [] }: Condit
 export const CONDITIONS: LogTable<ConditionFields> = {
   bootstrap_waiting: info(
     (f) =>
-      `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? listNames(f.nodes) : 'more nodes that join this one'}.`,
+      `There is no cluster yet. Bootstrapping needs ${f.needed} nodes. Start ${f.nodes.length > 0 ? `${listNames(f.nodes)}. Nodes with other names count only if peers lists them on all nodes` : 'more nodes that join this one'}.`,
   ),
   cluster_not_found: info(
     (f) =>
-      `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${listNames(f.nodes)}` : ''}.`,
+      `This node does not bootstrap a cluster, and has found none${f.nodes.length > 0 ? ` at ${listNames(f.nodes)}` : ''}. A node bootstraps only if peers lists it, and bootstrap is not 'join'.`,
   ),
   no_quorum: warn(noQuorumText),
   voter_unavailable: warn(

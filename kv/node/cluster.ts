@@ -217,6 +217,9 @@ export const Cluster: {
    * The service stores the buckets on disk unless `dataDir` is null, and logs to the node's `logger`. When its
    * supervisor stops it, it hands its vote to a non-voting node if there is one, and unlocks the data directory.
    *
+   * Only the nodes in `peers` bootstrap the cluster, whichever nodes are connected. Without `peers`, those are the
+   * nodes `n1@host`, `n2@host` and so on, with the name and the host of this node.
+   *
    * ```ts
    * await Supervisor.startLink({ children: [Cluster.childSpec({ clusterSize: 3 })] });
    * ```

@@ -116,6 +116,49 @@ for (const [label, threads] of Object.entries({
   });
 }
 
+/** Connects the nodes to each other, and then starts a cluster service for five voters without `peers` on each. */
+async function startWithoutPeers(context: TestContext, names: readonly string[]): Promise<LocalNode[]> {
+  const epmd = { port: await freePort() };
+  const nodes: LocalNode[] = [];
+  context.after(async () => {
+    for (const node of nodes.toReversed()) await node.stop();
+  });
+  for (const name of names) {
+    const node = await LocalNode.start({
+      name: `${name}@127.0.0.1`,
+      cookie: 'secret',
+      epmd,
+      logger: false,
+      threads: 0,
+    });
+    nodes.push(node);
+    for (const other of nodes.slice(0, -1)) await node.connect(other.name);
+  }
+  for (const node of nodes) {
+    const children = [Cluster.childSpec({ clusterSize: 5, dataDir: temporaryDirectory() })];
+    await node.run(async (self) => self.unlink(await Supervisor.startLink({ children })));
+  }
+  return nodes;
+}
+
+test('without peers, three of the nodes n1 to n5 are a quorum of five', async (context) => {
+  for (const node of await startWithoutPeers(context, ['n1', 'n2', 'n4']))
+    await until(async () => (await node.run(Cluster.status)).hasQuorum);
+});
+
+// Three other connected nodes could do the same, and both groups would have a quorum of five.
+for (const [names, code] of [
+  [['a1', 'b1', 'c1'], 'bootstrap_waiting'],
+  [['n6', 'n7', 'n8'], 'cluster_not_found'],
+] as const) {
+  test(`connected nodes without a common list of peers do not bootstrap, and report ${code}`, async (context) => {
+    for (const node of await startWithoutPeers(context, names)) {
+      await until(async () => (await node.run(Cluster.status)).conditions.some((one) => one.code === code));
+      assert.equal((await node.run(Cluster.status)).cluster, null);
+    }
+  });
+}
+
 test('the supervisor restarts an embedded cluster service that was killed', async (context) => {
   const [app] = (await createApplications(context, { count: 1, threads: {} })) as [Application];
   await app.start();
