@@ -93,36 +93,56 @@ export class StateError extends QuorateError {
   }
 }
 
+/** An application does not choose these buckets, so messages do not show their names. */
+const BUILT_IN_BUCKETS: ReadonlyMap<string, string> = new Map([
+  ['PaxosKV', 'the key-value store'],
+  ['Paxtor', 'the store'],
+]);
+
+/** What a message calls the bucket. */
+export function describeBucket(bucket: string): string {
+  return BUILT_IN_BUCKETS.get(bucket) ?? `the bucket ${bucket}`;
+}
+
+/** Like `describeBucket`, for the start of a sentence. */
+export function bucketAsSubject(bucket: string): string {
+  return `T${describeBucket(bucket).slice(1)}`;
+}
+
 export function aborted(outcome: 'unknown' | 'not-applied'): StoreError {
   const text = outcome === 'unknown' ? 'it may have taken effect' : 'it had no effect';
   return new StoreError('aborted', outcome, `the operation was aborted; ${text}`);
 }
 
 export function noBucket(bucket: string): StoreError {
+  const howToStart = BUILT_IN_BUCKETS.has(bucket)
+    ? 'In your own supervision tree, start it with Bucket.childSpec.'
+    : `Add the bucket to its option buckets, or start it with Bucket.startLink({ bucket: '${bucket}' }).`;
   const remedy =
     bucket === 'Paxtor'
       ? 'Locks, singletons and schedules need a node that was started by startQuorate without locks: false.'
-      : `Await startQuorate first. Add the bucket to its option buckets, or start it with Bucket.startLink({ bucket: '${bucket}' }).`;
-  const message = `This node does not run bucket ${bucket}, or is shutting down. ${remedy}`;
+      : `Await startQuorate first. ${howToStart}`;
+  const message = `This node does not run ${describeBucket(bucket)}, or is shutting down. ${remedy}`;
   return new StoreError('no_bucket', 'not-applied', message);
 }
 
 /** The error for an operation whose bucket or node stopped while it was in flight. */
 export function stopped(bucket: string, outcome: 'unknown' | 'not-applied'): StoreError {
   const text = outcome === 'unknown' ? 'it may have taken effect' : 'it had no effect';
-  return new StoreError('stopped', outcome, `bucket ${bucket} stopped while the operation was in flight; ${text}`);
+  const message = `${bucketAsSubject(bucket)} stopped while the operation was in flight; ${text}.`;
+  return new StoreError('stopped', outcome, message);
 }
 
 export function noQuorum(bucket: string): StoreError {
   const message =
-    `Bucket ${bucket} is unavailable or overloaded, and nothing was written. ` +
-    'health() says whether a quorum or the database is missing. After a start, await ready() first.';
+    `${bucketAsSubject(bucket)} is unavailable or overloaded, and nothing was written. ` +
+    'health() reports the cause. After a start, await ready() first.';
   return new StoreError('no_quorum', 'not-applied', message);
 }
 
 export function unknownOutcome(bucket: string): StoreError {
   const why = 'its reply did not arrive in time, or other writers changed the key too often meanwhile';
-  const message = `bucket ${bucket}: the operation may or may not have taken effect: ${why}. Read the key before you retry.`;
+  const message = `The operation on ${describeBucket(bucket)} may or may not have taken effect: ${why}. Read the key before you retry.`;
   return new StoreError('unknown', 'unknown', message);
 }
 

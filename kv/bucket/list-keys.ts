@@ -7,7 +7,7 @@
 import type { TimerHandle } from '../../runtime/index.ts';
 import { Fifo, messageOf, nameAtom, tuple2, type Scheduler } from '../../runtime/internal.ts';
 import { tryCall } from '../servers/processes.ts';
-import { StoreError, unlessUnreadable } from '../errors.ts';
+import { bucketAsSubject, describeBucket, StoreError, unlessUnreadable } from '../errors.ts';
 import { KeyMap } from '../key-map.ts';
 import {
   ALL_KEYS,
@@ -186,7 +186,7 @@ async function retryAfterStalls<T>(
       throw new StoreError(
         'timeout',
         'not-applied',
-        `listing bucket ${bucket} timed out because a thread of this node is unresponsive; see health()`,
+        `Listing ${describeBucket(bucket)} timed out, because a thread of this node is unresponsive. See health().`,
       );
   }
   return null;
@@ -333,7 +333,7 @@ function readPageOrNull(at: Scheduler, bucket: string, member: NodeName, read: (
     logStoreError(
       at,
       'bucket_error',
-      `bucket ${bucket}: ignored a malformed key listing from ${member}: ${messageOf(error)}`,
+      `${bucketAsSubject(bucket)} ignored a malformed key listing from ${member}: ${messageOf(error)}`,
     );
     return unlessUnreadable(error);
   }

@@ -1,5 +1,6 @@
 /** The level and text of everything that the membership reports, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
+import { bucketAsSubject } from '../errors.ts';
 import type { StoreLogCode } from '../servers/casts.ts';
 import { listNames } from './list-names.ts';
 import type { StorageKind } from '../storage/hard-state.ts';
@@ -51,6 +52,8 @@ export interface ConditionFields {
 export type Condition = EventOf<ConditionFields>;
 
 export interface QuorumFields {
+  /** Set in local mode, where the text speaks of the data directory instead of votes. */
+  isLocal?: true;
   hasQuorum: boolean;
   connected: number;
   clusterSize: number;
@@ -166,10 +169,14 @@ export const CONDITIONS: LogTable<ConditionFields> = {
   members_needed: info((f) => `The next configuration would have no quorum. Start ${listNames(f.nodes)}.`),
   replacement_unavailable: info((f) => `${listNames(f.nodes)} cannot take a vote. Start it, or see its log.`),
   step_pending: info((f) => `${listNames(f.nodes)} ${STEPS[f.step]}${progress(f)}.`),
-  bucket_without_quorum: warn((f) => `Bucket ${f.bucket} runs on too few voters. Start it on ${listNames(f.nodes)}.`),
+  bucket_without_quorum: warn((f) =>
+    f.bucket === 'Paxtor'
+      ? `Too few voters serve locks, schedules and actors. Start ${listNames(f.nodes)} without locks: false.`
+      : `${bucketAsSubject(f.bucket)} runs on too few voters. Start it on ${listNames(f.nodes)}.`,
+  ),
   ephemeral_bucket_waiting: info(
     (f) =>
-      `Ephemeral bucket ${f.bucket} is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${listNames(f.nodes)}.` : ''}`,
+      `${bucketAsSubject(f.bucket)} is ephemeral, and is checking whether it has stopped on all nodes.${f.nodes.length > 0 ? ` Start ${listNames(f.nodes)}.` : ''}`,
   ),
   disk_failed: error((f) => `${f.peer} has stopped voting and keeps retrying. ${f.detail}`),
   data_damaged: error(
@@ -224,10 +231,15 @@ function quorumText(f: QuorumFields): string {
   ].join(' ');
 }
 
+function localText({ hasQuorum, promoted }: QuorumFields): string {
+  if (!hasQuorum) return 'The store is unavailable.';
+  return promoted.length > 0 ? `${listNames(promoted)} has taken over the data directory.` : 'The store is available.';
+}
+
 export const MEMBERSHIP_EVENTS: LogTable<MembershipEventFields> = {
-  quorum_reached: info((f) => `Quorum reached. ${quorumText(f)}`),
-  quorum_lost: warn((f) => `Quorum lost. ${quorumText(f)}`),
-  cluster_changed: info(quorumText),
+  quorum_reached: info((f) => (f.isLocal ? localText(f) : `Quorum reached. ${quorumText(f)}`)),
+  quorum_lost: warn((f) => (f.isLocal ? localText(f) : `Quorum lost. ${quorumText(f)}`)),
+  cluster_changed: info((f) => (f.isLocal ? localText(f) : quorumText(f))),
   data_lost: error(
     (f) => `The cluster was reset by force in epoch ${f.epoch}. Keys may be missing or have older values.`,
   ),

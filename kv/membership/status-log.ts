@@ -24,10 +24,12 @@ export class StatusLog {
     return [...this.#quorumLines(status, nowMs), ...this.#conditionLines(status, nowMs)];
   }
 
-  #conditionLines({ conditions, warnings }: ClusterStatus, nowMs: number): Condition[] {
+  #conditionLines({ conditions, warnings, isLocal }: ClusterStatus, nowMs: number): Condition[] {
     const before = this.#dueAtMs;
     this.#dueAtMs = new Map();
     return [...conditions, ...warnings].filter((condition) => {
+      // In local mode, such a step is an ordinary start or reload, however slow the disk is.
+      if (isLocal && condition.code === 'step_pending') return false;
       const key = JSON.stringify({ ...condition, copiedKeys: 0, detail: '' });
       const isUrgent = CONDITIONS[condition.code].level === 'error';
       const dueAtMs = before.get(key) ?? (isUrgent ? nowMs : Math.max(nowMs + PASSING_MS, this.#startupEndsMs));
@@ -49,9 +51,12 @@ export class StatusLog {
     const { connected, clusterSize } = status;
     const hasSameCounts = before?.connected === connected && before.clusterSize === clusterSize;
     if (hasSameCounts && works === worked && Object.values(changes).flat().length === 0) return [];
-    if (status.isLocal && works === worked && changes.promoted.length === 0) return [];
+    // In local mode, a start that works is not news.
+    if (status.isLocal && (before === null ? works : works === worked && changes.promoted.length === 0)) return [];
     const code = works === worked ? 'cluster_changed' : works ? 'quorum_reached' : 'quorum_lost';
-    return [{ code, hasQuorum: works, connected, clusterSize, ...changes }];
+    return [
+      { code, hasQuorum: works, connected, clusterSize, ...changes, ...(status.isLocal ? { isLocal: true } : {}) },
+    ];
   }
 }
 

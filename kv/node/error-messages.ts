@@ -103,9 +103,13 @@ export const NODE_ERRORS = {
     'restore_refused',
     'The backup contains buckets that the cluster does not run: <bucket>. Add them to the buckets option of every node.',
   ],
+  restore_locks_missing: [
+    'restore_refused',
+    'The backup contains locks, schedules or actors. Start every node without locks: false.',
+  ],
   restore_not_empty: [
     'restore_refused',
-    'The store already has data in bucket <bucket>. Restore into a new store, before the application writes to it.',
+    'There is already data in <store>. Restore into a new store, before the application writes to it.',
   ],
   restore_of_other_file: [
     'restore_refused',

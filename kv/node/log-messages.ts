@@ -1,5 +1,6 @@
 /** The level and text of every log line and health reason of a node, by code. */
 import { error, info, logTextOf, warn, type EventOf, type LogTable } from '../../runtime/internal.ts';
+import { bucketAsSubject } from '../errors.ts';
 import { unhostedText } from '../coordination/log-messages.ts';
 import {
   CONDITIONS,
@@ -26,7 +27,13 @@ export interface StoreFailureFields {
 }
 
 export interface NodeLogFields extends ClusterLogFields, StoreFailureFields {
-  node_started: BucketsByStorage & { node: string; dataDir?: string; backend?: string; namespace?: string };
+  node_started: BucketsByStorage & {
+    node: string;
+    isLocal?: true;
+    dataDir?: string;
+    backend?: string;
+    namespace?: string;
+  };
   local_in_container: object;
   node_ready: { node: string };
   store_start_slow: { elapsedMs: number; step: string };
@@ -68,16 +75,13 @@ export function healthReason(event: EventOf<HealthReasonFields>): HealthReason {
 
 const detail = (fields: { detail: string }): string => fields.detail;
 const blocked = ({ blockedBy }: Blocked): string => (blockedBy === null ? 'blocked' : `blocked by ${blockedBy}`);
-function startedText({ node, memory, disk, dataDir, backend, namespace }: NodeLogFields['node_started']): string {
-  const risk = 'Data in memory is lost if a majority of the members stops.';
-  return [
-    `${node} has started.`,
-    ...(dataDir === undefined ? [] : [`Local mode, with the data directory ${dataDir}.`]),
-    ...(backend === undefined ? [] : [`Its data is in ${backend}, in the namespace ${namespace}.`]),
-    ...labelled('In memory', memory),
-    ...labelled('On disk', disk),
-    ...(memory.length === 0 ? [] : [risk]),
-  ].join(' ');
+
+function describeStorage({ memory, isLocal, dataDir, backend, namespace }: NodeLogFields['node_started']): string {
+  if (backend !== undefined) return `Its data is in ${backend}, in the namespace ${namespace}.`;
+  if (dataDir !== undefined) return `Local mode, with the data directory ${dataDir}.`;
+  if (isLocal) return 'Local mode. Its data is in memory, and is lost when it stops.';
+  if (memory.length === 0) return 'Its data is on disk.';
+  return 'Its data is in memory, and is lost if a majority of the members stops.';
 }
 
 const STORE_FAILURES: LogTable<StoreFailureFields> = {
@@ -88,7 +92,7 @@ const STORE_FAILURES: LogTable<StoreFailureFields> = {
 };
 
 export const NODE_LOG: LogTable<NodeLogFields> = {
-  node_started: info(startedText),
+  node_started: info((f) => `${f.node} has started. ${describeStorage(f)}`),
   local_in_container: warn(
     () =>
       'Local mode coordinates only the processes in this container, so each further container runs every job again. Set postgres, redis or peers. If there is only one container, set local: true (QUORATE_LOCAL=true).',
@@ -146,7 +150,9 @@ export const HEALTH_REASONS: LogTable<HealthReasonFields> = {
   store_restarting: warn((f) => ['The store is restarting.', ...labelled('Waiting', f.waits)].join(' ')),
   store_thread_down: error((f) => `The store is waiting for its thread to restart: ${f.detail}`),
   store_thread_blocked: warn((f) => `Thread ${f.thread}, which runs the store and the connections, is ${blocked(f)}.`),
-  bucket_restarting: warn((f) => `Bucket ${f.bucket} is restarting on this node. If this lasts, see the log.`),
+  bucket_restarting: warn(
+    (f) => `${bucketAsSubject(f.bucket)} is restarting on this node. If this lasts, see the log.`,
+  ),
   actors_blocked: warn(
     (f) => `Parked messages block ${f.count} of the actors of type ${f.type}. Retry or discard them.`,
   ),

@@ -122,5 +122,5 @@ function startedEvent(node: string, tree: TreeOptions): NodeLogEvent {
   }
   const { isLocal, dataDir } = tree.options;
   const stored = bucketsByStorage(tree.buckets, tree.storage);
-  return { code: 'node_started', node, ...stored, ...(isLocal && dataDir ? { dataDir } : {}) };
+  return { code: 'node_started', node, ...stored, ...(isLocal ? { isLocal, ...(dataDir ? { dataDir } : {}) } : {}) };
 }

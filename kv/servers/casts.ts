@@ -1,6 +1,7 @@
 /** The registered names of the store's node-wide processes, and helpers that send casts and log messages to them. */
 import { hasCode, type Atom, type Self } from '../../runtime/index.ts';
 import { GEN_CAST, nameAtom, placeholderPid, tuple2, type Scheduler } from '../../runtime/internal.ts';
+import { bucketAsSubject } from '../errors.ts';
 
 /** The registered name of the cluster service. */
 export const CLUSTER: Atom = nameAtom('$cluster.Acceptor');
@@ -23,7 +24,7 @@ export function handleOrDrop(self: Self, bucket: string, handle: () => void): vo
     castTo(self, CLUSTER, {
       kind: 'trouble',
       code: 'bucket_error',
-      text: `bucket ${bucket}: ${(error as Error).message}`,
+      text: `${bucketAsSubject(bucket)} ignored a message: ${(error as Error).message}`,
     });
   }
 }

@@ -24,7 +24,7 @@ import {
 import { isBucketRunning } from '../bucket/client.ts';
 import { localBucket } from '../bucket/context.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { aborted, stopped, StoreError } from '../errors.ts';
+import { aborted, describeBucket, stopped, StoreError } from '../errors.ts';
 import { unwrapChecked, decodeValue, encodeKey, valueBytes } from '../key.ts';
 import { writeOptions, type RegisterOptions, type WriteOptions } from '../bucket/operations/kv-options.ts';
 import { liveCell, withLifetime } from '../bucket/operations/lifetime.ts';
@@ -274,6 +274,6 @@ export function missedTurnError(bucket: string, { signal }: RegisterOptions): St
 }
 
 function contentionTimeout(bucket: string): StoreError {
-  const message = `bucket ${bucket}: timed out while competing with other changes of the key; nothing was written`;
+  const message = `Timed out while competing with other changes of the key in ${describeBucket(bucket)}. Nothing was written.`;
   return new StoreError('timeout', 'not-applied', message);
 }

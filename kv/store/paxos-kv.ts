@@ -2,7 +2,7 @@
 import { currentEnv, interruptible, runningScheduler, type Scheduler } from '../../runtime/internal.ts';
 import { hasCode, isAtom, type Atom, type Pid } from '../../runtime/index.ts';
 import type { OperationRequest } from '../bucket/requests.ts';
-import { aborted, StoreError, writeOnce } from '../errors.ts';
+import { aborted, describeBucket, StoreError, writeOnce } from '../errors.ts';
 import { admit, admitIterator, READER_BYTES, type Call } from '../calls/capacity.ts';
 import { ownPromise } from '../calls/output-gate.ts';
 import { instanceStatus } from './instance-status.ts';
@@ -186,7 +186,7 @@ async function listKeys(listing: Listing, options: KeysOptions): Promise<unknown
   const at = runningScheduler() ?? (await refuseNoNode());
   const all = await collectKeys(at, listing, options);
   if (all === 'late') {
-    const text = `keys: listing bucket ${bucket} timed out after ${timeoutMs} ms. If health() reports a quorum, increase timeoutMs or use scan.`;
+    const text = `keys: listing ${describeBucket(bucket)} timed out after ${timeoutMs} ms. If health() reports no problem, increase timeoutMs or use scan.`;
     throw new StoreError('timeout', 'not-applied', text);
   }
   return all ?? refuseUnanswered(at, bucket);

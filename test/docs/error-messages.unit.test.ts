@@ -86,6 +86,7 @@ const SAMPLES: ErrorDetails = {
   short: 'n1',
   source: 'certs/node.pem',
   sql: 'GRANT ALL ON quorate_registers TO app;',
+  store: 'the bucket sessions',
   subject: 'Child spec worker',
   target: '#Pid<1.9.0>',
   thread: 2,

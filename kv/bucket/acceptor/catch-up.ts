@@ -70,11 +70,11 @@ async function compareWithMember(self: Self, acceptor: RemoteName, target: Catch
   } catch (error) {
     if (error instanceof CallError) return false;
     if (!hasCode(error, 'bad_frame')) throw error;
-    const [name, node] = acceptor;
+    const [, node] = acceptor;
     logStoreError(
       innerOf(self).scheduler,
       'bucket_error',
-      `${name.name} cannot catch up from ${node.name}: ${messageOf(error)}`,
+      `This node cannot catch up from ${node.name}: ${messageOf(error)}`,
     );
     return false;
   }

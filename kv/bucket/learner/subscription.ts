@@ -7,7 +7,7 @@ import { isLearnedTerm } from './feed-messages.ts';
 import { LearnerServer, type LearnerStatus } from './learner-server.ts';
 import { ProposerServer, queryReadiness } from '../proposer/proposer-server.ts';
 import type { Selector } from '../../selector.ts';
-import { noBucket } from '../../errors.ts';
+import { describeBucket, noBucket } from '../../errors.ts';
 import { learnerName, proposerName } from '../names.ts';
 import { markInternal } from '../../servers/processes.ts';
 
@@ -103,7 +103,7 @@ export class Subscription {
     const { pid } = this.#self;
     const request = { kind: 'watch', pid, id, selector, entriesMax: eventsMax } as const;
     const answer = await orNull(LearnerServer.call(to, request, { self: this.#self, timeoutMs: CALL_TIMEOUT_MS }));
-    const name = `${learnerName(bucket)} of ${isTuple(to) ? to[1].name : to.node}`;
+    const name = `${describeBucket(bucket)} on ${isTuple(to) ? to[1].name : to.node}`;
     if (answer !== null) return { id, name, to, monitor, isEnd: isDown(monitor) };
     this.#self.demonitor(monitor, { flush: true });
     return null;

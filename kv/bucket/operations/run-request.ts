@@ -19,7 +19,7 @@ import {
 import { isBucketRunning, runOnProposerThread, type Cancel } from '../client.ts';
 import { localBucket, type LocalProposer } from '../context.ts';
 import { createOperationOf, type LocalRequest, type OperationRequest, type Settle, type Settled } from '../requests.ts';
-import { aborted, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
+import { aborted, describeBucket, noBucket, noQuorum, stopped, StoreError, unknownOutcome } from '../../errors.ts';
 import { decodeKey } from '../../key.ts';
 import { closedGate } from '../../calls/output-gate.ts';
 import { refuseNoNode } from '../../calls/scheduler.ts';
@@ -309,7 +309,7 @@ function runOn(
 }
 
 function restartTimeout(bucket: string): StoreError {
-  const message = `bucket ${bucket}: timed out while its proposer on this node was restarting or unresponsive; the operation had no effect`;
+  const message = `Timed out while ${describeBucket(bucket)} was restarting or unresponsive on this node. The operation had no effect.`;
   return new StoreError('timeout', 'not-applied', message);
 }
 
@@ -317,7 +317,7 @@ function quorumTimeout(bucket: string): StoreError {
   return new StoreError(
     'timeout',
     'not-applied',
-    `bucket ${bucket}: timed out waiting for a quorum; the operation had no effect`,
+    `Timed out while ${describeBucket(bucket)} was unavailable. The operation had no effect. health() reports the cause.`,
   );
 }
 

@@ -4,7 +4,7 @@ import { hasStopped, runningScheduler } from '../../../runtime/internal.ts';
 import { isBucketRunning } from '../client.ts';
 import { queryReadiness } from '../proposer/proposer-server.ts';
 import type { OperationRequest } from '../requests.ts';
-import { aborted, stopped, StoreError } from '../../errors.ts';
+import { aborted, describeBucket, stopped, StoreError } from '../../errors.ts';
 import { CLUSTER } from '../../servers/casts.ts';
 import { PROBE_KEY } from '../../storage/storable.ts';
 import { DEFAULT_BUCKET, readWaitOptions, type WaitOptions } from './kv-options.ts';
@@ -64,9 +64,9 @@ export async function waitForBucket(bucket: string | Atom = DEFAULT_BUCKET, opti
     if (env.now() >= deadline) {
       const noReplyReason = isBucketRunning(at, name)
         ? 'it is restarting on this node, or its thread is unresponsive'
-        : `this node does not run bucket ${name}`;
-      const why = state === null ? noReplyReason : (state.waits ?? 'fewer than a quorum of its members answer');
-      throw new StoreError('timeout', 'not-applied', `timed out waiting for bucket ${name}: ${why}`);
+        : 'this node does not run it';
+      const why = state === null ? noReplyReason : (state.waits ?? 'it does not answer');
+      throw new StoreError('timeout', 'not-applied', `Timed out waiting for ${describeBucket(name)}: ${why}`);
     }
     await pause(env, pauseMs, signal);
     if (hasStopped(at)) throw stopped(name, 'not-applied');

@@ -10,7 +10,7 @@ import { LOCK_BUCKET } from '../../coordination/lock-server/messages.ts';
 import { retryUntilAvailable } from '../../coordination/retry.ts';
 import { decodeValue } from '../../key.ts';
 import { RESTORE_MARKER } from '../../restore-marker.ts';
-import { StoreError } from '../../errors.ts';
+import { describeBucket, StoreError } from '../../errors.ts';
 import { nodeError } from '../../node/error-messages.ts';
 import { DEFAULT_BUCKET } from '../../bucket/operations/kv-options.ts';
 import { plainStyle, type Done } from '../../bucket/operations/results.ts';
@@ -50,6 +50,7 @@ const asOutcome = plainStyle((outcome) => outcome);
 export async function restoreBackup(backup: Backup, target: RestoreTarget): Promise<RestoreCounts> {
   const { buckets, signal } = target;
   const missing = backup.buckets.filter((bucket) => !buckets.includes(bucket));
+  if (missing.includes(LOCK_BUCKET)) throw nodeError('restore_locks_missing', {});
   if (missing.length > 0) throw nodeError('restore_bucket_missing', { bucket: missing });
   const bucket = buckets.includes(LOCK_BUCKET) ? LOCK_BUCKET : DEFAULT_BUCKET;
   const setMarker = async (value: string | null): Promise<void> => {
@@ -125,7 +126,7 @@ async function markStore(
     await store.withSnapshot(async (snapshot) => {
       for (const one of snapshot.buckets)
         for await (const [entries] of entriesOf(snapshot, one))
-          if (entries.length > 0) throw nodeError('restore_not_empty', { bucket: one });
+          if (entries.length > 0) throw nodeError('restore_not_empty', { store: describeBucket(one) });
     });
     const value = termToText(backup.checksum satisfies Marker);
     await create({ bucket, key: RESTORE_MARKER, value, writeOnce: false, until: null, parent: null }, null, signal);

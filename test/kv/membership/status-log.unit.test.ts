@@ -76,6 +76,20 @@ test('during startup the wait for a quorum is not logged, but a lost quorum is',
   ]);
 });
 
+test('local mode logs neither a start nor its steps, but it logs an outage and its end', () => {
+  const up = seeing([], { isLocal: true, members: ['n1'], hasQuorum: true });
+  const down = { ...up, hasQuorum: false };
+  const step = {
+    ...up,
+    conditions: [{ code: 'step_pending', nodes: ['n1'], step: 'replace', copiedKeys: 0 }],
+  } as const;
+  const gap = Array.from({ length: 9 }, () => down);
+  assert.deepEqual(linesFrom(0, down, up, step, ...gap, up).filter(Boolean), ['quorum_lost', 'quorum_reached']);
+  assert.deepEqual(linesFrom(AFTER_STARTUP_MS, ...gap.map(() => ({ ...step, hasQuorum: false }))).filter(Boolean), [
+    'cluster_changed',
+  ]);
+});
+
 test('a quorum is not reported while a local bucket has none', () => {
   const idle = seeing(['n2', 'n3'], { buckets: [{ bucket: 'a', nodes: ['n1'], hasQuorum: false, isRequired: true }] });
   assert.deepEqual(linesOf(idle, idle, idle, ALL), ['', '', 'quorum_lost', 'quorum_reached']);
