@@ -11,10 +11,12 @@ import { isAlive } from '../kit/programs.ts';
 import { until } from '../kit/wait.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 import { Journal, PROGRAM } from './journal.ts';
+import { isSoak } from '../kit/soak.ts';
 
 const PM2 = join(repositoryRoot, 'node_modules', 'pm2', 'bin', 'pm2');
+const MANY = isSoak ? 4 : 2;
 
-test('local mode under PM2 keeps working when it scales from one to four instances, reloads and scales back', async (t) => {
+test('local mode under PM2 keeps working when it scales from one to several instances, reloads and scales back', async (t) => {
   t.after(() => pm2('kill'));
   const journal = new Journal();
   const [home, application] = [temporaryDirectory(), temporaryDirectory()];
@@ -56,12 +58,12 @@ test('local mode under PM2 keeps working when it scales from one to four instanc
   );
   await untilWorking(1, 1);
   assert.ok(existsSync(join(application, '.quorate', 'hard-state')));
-  await pm2('scale', 'app', '4');
-  await untilWorking(4, 4);
+  await pm2('scale', 'app', String(MANY));
+  await untilWorking(MANY, MANY);
   await pm2('reload', 'app');
-  await untilWorking(8, 4);
+  await untilWorking(2 * MANY, MANY);
   await pm2('scale', 'app', '1');
-  await untilWorking(8, 1);
+  await untilWorking(2 * MANY, 1);
 
   journal.assertCorrect();
   // The program keeps calling the singleton while its own node stops.

@@ -10,7 +10,7 @@ import { PostgresServer, urlAt } from '../kit/postgres.ts';
 import type { Program } from '../kit/programs.ts';
 import { RedisServerProgram } from '../kit/redis-servers.ts';
 import { until } from '../kit/wait.ts';
-import { unlessSoak } from '../kit/soak.ts';
+import { isSoak, unlessSoak } from '../kit/soak.ts';
 import { ask, SKIPS, stop, Store } from './kit.ts';
 
 const { refused, failed, usage, unreachable } = EXIT_CODES;
@@ -33,6 +33,16 @@ async function edit(store: Store, key: string, fields: object): Promise<string[]
   ];
   await store.run(args);
   return args;
+}
+
+async function assertInvalidStatesAreRefused(store: Store): Promise<void> {
+  const wrongKind = ['actors', 'replace', 'account', 'account1', '100', '--etag', 'any'];
+  assert.match(await store.run(wrongKind, usage.code), /must be an object/);
+  assert.match(await store.run(wrongKind.with(4, '{"city":"K\uFFFDln"}'), usage.code), /not UTF-8/);
+  const piped = store.startCommand(wrongKind.with(4, '-'));
+  piped.child.stdin?.end(Buffer.from('{"city":"Köln"}', 'latin1'));
+  assert.equal(await piped.ended(), usage.code);
+  assert.match(piped.output(), /not UTF-8/);
 }
 
 for (const mode of ['local', 'Paxos', 'Postgres', 'Redis'] as const)
@@ -118,13 +128,7 @@ for (const mode of ['local', 'Postgres'] as const)
       assert.match(String(parked?.['error']), /not a number/);
       await store.run(['parked', 'discard', 'account', 'parked', String(parked?.['id'])]);
       await edit(store, 'account1', { reminders: 7 });
-      const wrongKind = ['actors', 'replace', 'account', 'account1', '100', '--etag', 'any'];
-      assert.match(await store.run(wrongKind, usage.code), /must be an object/);
-      assert.match(await store.run(wrongKind.with(4, '{"city":"K\uFFFDln"}'), usage.code), /not UTF-8/);
-      const piped = store.startCommand(wrongKind.with(4, '-'));
-      piped.child.stdin?.end(Buffer.from('{"city":"Köln"}', 'latin1'));
-      assert.equal(await piped.ended(), usage.code);
-      assert.match(piped.output(), /not UTF-8/);
+      if (isSoak) await assertInvalidStatesAreRefused(store);
       await store.run(['actors', 'destroy', 'account', 'account2', '--force']);
       await store.run(['lock', 'deploy', '--', 'true']);
 

@@ -12,8 +12,8 @@ import { SCENARIOS } from './scenarios.ts';
 
 /** So few seeds catch this control that it is run by hand: `npm run sim -- SCENARIO --off NAME --seeds 1000`. */
 const MANUAL = 'disputes-stand';
-/** One control each of Paxos mode, limits, cancellation and erasure. */
-const QUICK = ['votes-unsaved', 'limiter-starts-empty', 'cancel-without-abort', 'erasure-leaves-logs'];
+/** One control of Paxos mode. The controls of actors each take 10 to 30 s. */
+const QUICK = ['votes-unsaved'];
 /** The controls that also run outside of the soak tier: `QUICK`, and the numbered rules of Postgres mode. */
 const isQuick = ({ name, rule }: ClusterControl): boolean =>
   QUICK.includes(name) || (name.startsWith('postgres-') && /^\d/.test(rule));

@@ -13,7 +13,7 @@ import { isSoak, unlessSoak } from '../kit/soak.ts';
 const SEEDS = isSoak ? 2 : 1;
 /** A scenario of each workload and backend. The soak tier runs all scenarios. */
 const QUICK =
-  /^(?:protocol|postgres\/|redis\/|cluster\/(?:partitioning|restarts|replacing|lifetimes|combining|\w+\/postgres|locks\/faults|jobs\/limits)$)/;
+  /^(?:protocol|postgres\/|redis\/restarts|cluster\/(?:partitioning|restarts|replacing|lifetimes|combining|actors\/postgres|locks\/faults|jobs\/limits)$)/;
 
 describe('a simulated cluster', () => {
   for (const scenario of SCENARIOS) {

@@ -17,6 +17,7 @@ import {
   untilCondition,
   untilVoters,
 } from './cluster-helpers.ts';
+import { times } from '../../kit/soak.ts';
 
 test('a member that shuts down hands its vote to a non-voting node, so the next member may fail at once', () =>
   withCluster(async (cluster) => {
@@ -112,11 +113,11 @@ test('a member that lost its vote during a partition does not answer a request f
     await untilVoters([a, b, c], 1, 2, 3);
   }));
 
-test('the hard state stays bounded over 30 replacements with new node names', (t) =>
+test('the hard state stays bounded over many replacements with new node names', (t) =>
   withCluster(async (cluster) => {
     const [a, , c] = await startThree(cluster);
     const sizes: number[] = [];
-    for (let [leaving, number, next] = [c, 3, 100]; next < 130; next++) {
+    for (let [leaving, number, next] = [c, 3, 100]; next < 100 + times(30); next++) {
       const joining = await startReady(cluster, next);
       await replaceMember(a, number, next);
       await leaving.stop();

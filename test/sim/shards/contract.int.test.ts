@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SHARD_SCENARIOS } from './scenarios.ts';
 import { isSoak } from '../../kit/soak.ts';
 
-const SEEDS = isSoak ? 100 : 4;
+const SEEDS = isSoak ? 100 : 2;
 
 for (const scenario of SHARD_SCENARIOS)
   test(`no commit is lost and every read is linearizable when ${scenario.about}`, async () => {
