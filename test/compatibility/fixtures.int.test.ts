@@ -122,6 +122,8 @@ async function loadDump(t: TestContext, fixture: string): Promise<PostgresServer
 }
 
 for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.'))) {
+  // Of the first release, CI opens only local mode and Postgres.
+  const skipIfOld = version === '0.1.0' && unlessSoak;
   const fixtureOf = (mode: string): string => join(FIXTURES, version, mode);
   const [local, paxos, postgres, redis] = [
     fixtureOf('local'),
@@ -142,29 +144,45 @@ for (const version of readdirSync(FIXTURES).filter((name) => !name.startsWith('.
     assert.deepEqual(readFileSync(join(dataDir, 'hard-state')), readFileSync(join(local, 'data', 'hard-state')));
   });
 
-  test(`the data directories of three voters open whole (${version})`, async () =>
-    assertWhole(paxos, voterOptions(copyData(paxos), await freePort())));
+  test(`the data directories of three voters open whole (${version})`, { skip: skipIfOld }, async () =>
+    assertWhole(paxos, voterOptions(copyData(paxos), await freePort())),
+  );
 
   for (const mode of ['local', 'postgres'].filter((one) => existsSync(join(fixtureOf(one), 'backup.jsonl'))))
-    test(`a backup is restored whole (${version}, ${mode} mode)`, async (t) => {
-      const dataDir = temporaryDirectory();
-      await runAt(10, [{ local: true, dataDir }], async () => {
-        const args = [...WITH_CLOCK, COMMAND, 'restore', join(fixtureOf(mode), 'backup.jsonl'), '--data-dir', dataDir];
-        const restore = startProgram(t, process.execPath, args);
-        assert.equal(await restore.ended(), 0, restore.output());
-      });
-      await assertWhole(fixtureOf(mode), [{ local: true, dataDir }]);
-    });
+    test(
+      `a backup is restored whole (${version}, ${mode} mode)`,
+      { skip: skipIfOld || (mode !== 'local' && unlessSoak) },
+      async (t) => {
+        const dataDir = temporaryDirectory();
+        await runAt(10, [{ local: true, dataDir }], async () => {
+          const args = [
+            ...WITH_CLOCK,
+            COMMAND,
+            'restore',
+            join(fixtureOf(mode), 'backup.jsonl'),
+            '--data-dir',
+            dataDir,
+          ];
+          const restore = startProgram(t, process.execPath, args);
+          assert.equal(await restore.ended(), 0, restore.output());
+        });
+        await assertWhole(fixtureOf(mode), [{ local: true, dataDir }]);
+      },
+    );
 
   test(`a Postgres dump opens whole (${version})`, { skip: skipWithoutPostgres() }, async (t) =>
     assertWhole(postgres, [{ postgres: (await loadDump(t, postgres)).url }]),
   );
 
-  test(`the files of three Redis servers open whole (${version})`, { skip: skipWithoutRedis() }, async (t) => {
-    const servers = await loadRedisFiles(t, redis);
-    await assertWhole(redis, [{ redis: urlsOf(servers) }]);
-    for (const server of servers) assert.equal(await (await server.connect()).hGet('quorate:default', 'format'), '3');
-  });
+  test(
+    `the files of three Redis servers open whole (${version})`,
+    { skip: skipIfOld || skipWithoutRedis() },
+    async (t) => {
+      const servers = await loadRedisFiles(t, redis);
+      await assertWhole(redis, [{ redis: urlsOf(servers) }]);
+      for (const server of servers) assert.equal(await (await server.connect()).hGet('quorate:default', 'format'), '3');
+    },
+  );
 }
 
 test(

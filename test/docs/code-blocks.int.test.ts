@@ -30,7 +30,7 @@ const help = spawnSync(process.execPath, [join(repositoryRoot, 'dist/kv/tools/cl
 /** These pages tell the reader to use `tsx`. */
 const FIRST_PAGES = ['README.md', 'docs/getting-started.md'];
 /** Every block is compiled, but each program that runs costs a second. The soak tier runs those of all pages. */
-const ALWAYS_RUN = /^README|\/guides\/(?:actors|actor-messages|transactions)/;
+const ALWAYS_RUN = /^README|\/guides\/transactions/;
 const NOT_CODE = ['mermaid', 'text'];
 /** These blocks have their own tests: sql-fencing, postgres-sql and elixir. */
 const TESTED_ELSEWHERE = [

@@ -9,8 +9,9 @@ import { promisify } from 'node:util';
 import { hasElixir } from '../kit/elixir.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 import { findBlocks, withProgram } from './blocks.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
-test('the Elixir script of the guide prints what its comments say', async (t) => {
+test('the Elixir script of the guide prints what its comments say', { skip: unlessSoak }, async (t) => {
   if (!hasElixir(t)) return;
   const page = readFileSync(join(repositoryRoot, 'docs/guides/erlang-elixir.md'), 'utf8');
   const [program, script] = findBlocks(page);

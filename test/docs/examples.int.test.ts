@@ -203,25 +203,29 @@ function startInstances(context: TestContext, name: string, count: number): Prog
   return Array.from({ length: count }, () => startProgram(context, process.execPath, [exampleProgram(name)], env));
 }
 
-test('fastify: three instances sell ten apples in total, and refuse further orders', async (context) => {
-  const instances = startInstances(context, 'fastify', 3);
-  const urls = await Promise.all(instances.map(async (one) => (await one.printed(/(http:\S+)\n/))[1] as string));
-  const buy = async (url: string): Promise<string> => {
-    const response = await fetch(url, { method: 'POST' });
-    return `${response.status} ${await response.text()}`;
-  };
-  const answers = await Promise.all([...urls, ...urls, ...urls, ...urls].map(buy));
-  const sold = answers.filter((answer) => answer.startsWith('200')).sort();
-  assert.deepEqual(
-    sold,
-    Array.from({ length: 10 }, (_, left) => `200 {"left":${left}}`),
-  );
-  assert.equal(answers.filter((answer) => /^409 .*"sold out"/.test(answer)).length, 2);
-  for (const instance of instances) {
-    instance.kill('SIGTERM');
-    assert.equal(await instance.ended(), 0, instance.output());
-  }
-});
+test(
+  'fastify: three instances sell ten apples in total, and refuse further orders',
+  { skip: unlessSoak },
+  async (context) => {
+    const instances = startInstances(context, 'fastify', 3);
+    const urls = await Promise.all(instances.map(async (one) => (await one.printed(/(http:\S+)\n/))[1] as string));
+    const buy = async (url: string): Promise<string> => {
+      const response = await fetch(url, { method: 'POST' });
+      return `${response.status} ${await response.text()}`;
+    };
+    const answers = await Promise.all([...urls, ...urls, ...urls, ...urls].map(buy));
+    const sold = answers.filter((answer) => answer.startsWith('200')).sort();
+    assert.deepEqual(
+      sold,
+      Array.from({ length: 10 }, (_, left) => `200 {"left":${left}}`),
+    );
+    assert.equal(answers.filter((answer) => /^409 .*"sold out"/.test(answer)).length, 2);
+    for (const instance of instances) {
+      instance.kill('SIGTERM');
+      assert.equal(await instance.ended(), 0, instance.output());
+    }
+  },
+);
 
 test('webhooks: the demo retries, parks and erases, and the small tenant overtakes the large one', async (context) => {
   const [demo] = startInstances(context, 'webhooks', 1) as [Program];

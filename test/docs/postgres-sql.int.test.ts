@@ -10,13 +10,14 @@ import { PostgresServer, skipWithoutPostgres } from '../kit/postgres.ts';
 import { until } from '../kit/wait.ts';
 import { Counter } from '../kv/actors/kit.ts';
 import { findBlocks } from './blocks.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const page = readFileSync(join(repositoryRoot, 'docs', 'operations', 'postgres.md'), 'utf8');
 const blocks = findBlocks(page).flatMap(({ language, code }) => (language === 'sql' ? [code] : []));
 
 test(
   'a store moves out of public, and the grants let another role send',
-  { skip: skipWithoutPostgres() },
+  { skip: unlessSoak || skipWithoutPostgres() },
   async (t) => {
     const [grants = '', move = '', ...untested] = blocks;
     assert.deepEqual(untested, []);

@@ -19,9 +19,8 @@ const DEPLOYMENTS = [
 
 for (const { mode, links } of DEPLOYMENTS) {
   const hasLinks = links[0] !== 'relay';
-  // Outside the soak tier, each kind of link runs on one backend, and Paxos mode stands for local mode.
-  const skip =
-    ((mode === 'local' || (links.length > 0 && hasLinks === (mode === 'Postgres'))) && unlessSoak) || SKIPS[mode];
+  // Outside the soak tier, Paxos mode has the direct links, and Postgres mode has the relay.
+  const skip = (mode !== 'Paxos' && (mode !== 'Postgres' || hasLinks) && unlessSoak) || SKIPS[mode];
   test(`every feature works in ${mode} mode${hasLinks ? '' : ' without links'}`, { skip }, async (t) => {
     const store = await Store.open(t, mode, hasLinks);
     const instances = await Promise.all(PLACES.map((place) => store.start(place)));

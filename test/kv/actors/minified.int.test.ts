@@ -8,7 +8,7 @@ import { build, type Plugin } from 'esbuild';
 import { minify } from 'terser';
 import { temporaryDirectory } from '../../kit/directories.ts';
 import { startProgram } from '../../kit/programs.ts';
-import { isSoak } from '../../kit/soak.ts';
+import { isSoak, unlessSoak } from '../../kit/soak.ts';
 
 const DEPEND_ON_THE_CLASS = /^(?:added-fields|aliases|async-context|effects|methods|state|versions)\./;
 /** It starts a node with a top-level await, which ES2020 lacks. */
@@ -51,12 +51,18 @@ const MINIFIERS: Record<string, () => Promise<string | undefined>> = {
 };
 
 for (const [name, bundle] of Object.entries(MINIFIERS))
-  test(`actors behave the same when ${name} has minified their classes for ES2020`, async (t) => {
-    const code = String(await bundle());
-    assert.doesNotMatch(code, /this\.#|class Counter\b/);
-    const file = join(temporaryDirectory(), 'tests.mjs');
-    writeFileSync(file, code);
-    const program = startProgram(t, process.execPath, ['--test-reporter=tap', file], { NODE_TEST_CONTEXT: undefined });
-    assert.equal(await program.ended(), 0, program.output());
-    assert.match(program.output(), /^# pass [1-9]\d+$/m);
-  });
+  test(
+    `actors behave the same when ${name} has minified their classes for ES2020`,
+    { skip: name !== 'esbuild' && unlessSoak },
+    async (t) => {
+      const code = String(await bundle());
+      assert.doesNotMatch(code, /this\.#|class Counter\b/);
+      const file = join(temporaryDirectory(), 'tests.mjs');
+      writeFileSync(file, code);
+      const program = startProgram(t, process.execPath, ['--test-reporter=tap', file], {
+        NODE_TEST_CONTEXT: undefined,
+      });
+      assert.equal(await program.ended(), 0, program.output());
+      assert.match(program.output(), /^# pass [1-9]\d+$/m);
+    },
+  );

@@ -109,14 +109,18 @@ test('a JavaScript application can use every module that the library loads on ot
 });
 
 for (const type of ['module', 'commonjs']) {
-  test(`tsx runs an application whose package type is ${type}`, async (t) => {
-    const program = await start(t, TSX, `${type}/app.ts`);
-    await program.printed(DONE, TIMEOUT_MS);
-    assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
-  });
+  test(
+    `tsx runs an application whose package type is ${type}`,
+    { skip: type !== 'module' && unlessSoak },
+    async (t) => {
+      const program = await start(t, TSX, `${type}/app.ts`);
+      await program.printed(DONE, TIMEOUT_MS);
+      assert.doesNotMatch(program.output(), /QUORATE_COPIES/);
+    },
+  );
 }
 
-test('node --import tsx runs a TypeScript application', async (t) => {
+test('node --import tsx runs a TypeScript application', { skip: unlessSoak }, async (t) => {
   await (await start(t, '--import', 'tsx', 'module/app.ts')).printed(DONE, TIMEOUT_MS);
 });
 

@@ -15,6 +15,7 @@ import { freePort } from '../../kit/ports.ts';
 import { RawPeer } from '../dist/raw-peer.ts';
 import { until } from '../../kit/wait.ts';
 import { errorWith } from '../../kit/errors.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 async function epmdDirectory(t: TestContext): Promise<EpmdDirectory> {
   const directory = createEpmdDirectory({ transport: tcpTransport, env: realEnv, port: await freePort() });
@@ -56,13 +57,17 @@ test('simultaneous connects over TCP result in one usable connection', async (t)
   }
 });
 
-test('a port in use and a taken name fail the start with port_in_use and name_taken', async (t) => {
-  const directory = await epmdDirectory(t);
-  const a = await start(t, 'a@127.0.0.1', { directory });
-  const listen = { host: '127.0.0.1', port: a.dist.port };
-  await assert.rejects(startTestNode('b@127.0.0.1', { directory, listen }), (error) => hasCode(error, 'port_in_use'));
-  await assert.rejects(startTestNode('a@127.0.0.1', { directory }), errorWith('name_taken', { name: 'a@127.0.0.1' }));
-});
+test(
+  'a port in use and a taken name fail the start with port_in_use and name_taken',
+  { skip: unlessSoak },
+  async (t) => {
+    const directory = await epmdDirectory(t);
+    const a = await start(t, 'a@127.0.0.1', { directory });
+    const listen = { host: '127.0.0.1', port: a.dist.port };
+    await assert.rejects(startTestNode('b@127.0.0.1', { directory, listen }), (error) => hasCode(error, 'port_in_use'));
+    await assert.rejects(startTestNode('a@127.0.0.1', { directory }), errorWith('name_taken', { name: 'a@127.0.0.1' }));
+  },
+);
 
 test('listening on an address of another machine fails with bad_address', async () => {
   const directory = createResolveDirectory(() => null);

@@ -114,12 +114,15 @@ async function assertApart(
 for (const own of [{}, { cookie: 'the-cookie-of-the-application' }]) {
   const which = 'cookie' in own ? 'own cookie' : 'stored cookie';
 
-  test(`${which}: an instance on a copy of the database leaves the original alone`, { skip }, (t) =>
-    assertApart(t, { ...own, postgres: server.url }, async () => {
-      const copy = await server.copyAsStandby(t);
-      await copy.query('SELECT pg_promote()');
-      return { postgres: copy.url };
-    }),
+  test(
+    `${which}: an instance on a copy of the database leaves the original alone`,
+    { skip: ('cookie' in own && unlessSoak) || skip },
+    (t) =>
+      assertApart(t, { ...own, postgres: server.url }, async () => {
+        const copy = await server.copyAsStandby(t);
+        await copy.query('SELECT pg_promote()');
+        return { postgres: copy.url };
+      }),
   );
 }
 

@@ -12,6 +12,7 @@ import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgre
 import { skipWithoutRedis, startServers } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
 import { startInstances, type Instance } from './store.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const nameOf = ({ quorate }: Instance): string => quorate.node.name;
 const linkOf = (from: Instance, to: Instance): unknown => from.quorate.health().links?.[nameOf(to)];
@@ -57,22 +58,26 @@ const BACKENDS = [
 ];
 
 for (const { name, skip, open } of BACKENDS)
-  test(`the relay through ${name} opens on demand, keeps the order, and ends with its peer`, { skip }, async (t) => {
-    const [a, b] = await startPair(t, await open(t));
-    await a(() => kv.set('key', 1));
-    assert.deepEqual([a.quorate.node.nodes(), a.quorate.health().links], [[], {}]);
+  test(
+    `the relay through ${name} opens on demand, keeps the order, and ends with its peer`,
+    { skip: (name === 'PgBouncer' && unlessSoak) || skip },
+    async (t) => {
+      const [a, b] = await startPair(t, await open(t));
+      await a(() => kv.set('key', 1));
+      assert.deepEqual([a.quorate.node.nodes(), a.quorate.health().links], [[], {}]);
 
-    const received: unknown[] = [];
-    const pid = collector(b, received);
-    const sent = Array.from({ length: 300 }, (_, i) => (i === 100 ? 'é'.repeat(2_000_000) : i));
-    const down = monitor(a, pid);
-    a.quorate.node.spawn((self) => sent.forEach((message) => self.send(pid, message)));
-    await until(() => received.length >= sent.length && linkOf(a, b) === 'relay' && linkOf(b, a) === 'relay');
-    assert.deepEqual(received, sent);
+      const received: unknown[] = [];
+      const pid = collector(b, received);
+      const sent = Array.from({ length: 300 }, (_, i) => (i === 100 ? 'é'.repeat(2_000_000) : i));
+      const down = monitor(a, pid);
+      a.quorate.node.spawn((self) => sent.forEach((message) => self.send(pid, message)));
+      await until(() => received.length >= sent.length && linkOf(a, b) === 'relay' && linkOf(b, a) === 'relay');
+      assert.deepEqual(received, sent);
 
-    await b.quorate.stop();
-    assert.equal(await down, Exit.noconnection);
-  });
+      await b.quorate.stop();
+      assert.equal(await down, Exit.noconnection);
+    },
+  );
 
 describe('the relay through Postgres', { skip: skipWithoutPostgres() }, () => {
   it('survives a crash of the database and a silence, and leaves no rows', async (t) => {
