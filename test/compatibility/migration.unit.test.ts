@@ -19,7 +19,7 @@ import { VoterStore } from '../../kv/tools/backup/voter-store.ts';
 import { simulate, type TestCluster, type TestNode } from '../../kv/tools/testing/index.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
 import { LogRecorder } from '../kit/log.ts';
-import { isSoak, times } from '../kit/soak.ts';
+import { isSoak, times, unlessSoak } from '../kit/soak.ts';
 import { MINUTE_MS, RECORDED_AT } from './application.ts';
 import { assertJournalsOpen } from './check-journals.ts';
 import { assertKeysOfFormat1, assertLibraryWhole } from './check-library.ts';
@@ -199,56 +199,64 @@ test('a lost page stops the migration before it deletes any actor', () =>
   ));
 
 for (const isConverted of isSoak ? [true, false] : [true])
-  test(`a late entry of a ${isConverted ? 'migrated' : 'new'} type arrives once, although its migration is killed`, (t) =>
-    simulate({ startsAt, leaseMs: 2000 }, async (cluster) => {
-      const [state, [host, other]] = [interceptMigration(t), cluster.nodes];
-      const [early, late] = LIBRARY.filter(({ key }) => key.startsWith(prefixOf(OLD_MAIL, 'return'))).sort((a, b) =>
-        sortKeyOf(a.key) < sortKeyOf(b.key) ? -1 : 1,
-      );
-      const counts: number[] = [];
-      if (isConverted) await host.run(() => load([early as BackupEntry]));
-      const Counting = class extends shelfClass(quorate) {
-        override count(number: number): void {
-          counts.push(number);
-        }
-      };
-      await host.run(() => quorate.actors('return', Counting).get('hosted').note(1));
-      await cluster.advance(2000);
-      await host.run(() => load([late as BackupEntry]));
-      state.stopsAtMail = true;
-      assert.ok(await crashDuring(cluster, other, state, peek));
-      await cluster.until(() => counts.includes(1));
-      await cluster.advance(6000);
-      await other.run(() => peek().then(assertNothingOld));
-      await cluster.advance(12_000);
-      assert.deepEqual(counts, isConverted ? [0, 1] : [1]);
-    }));
+  test(
+    `a late entry of a ${isConverted ? 'migrated' : 'new'} type arrives once, although its migration is killed`,
+    { skip: unlessSoak },
+    (t) =>
+      simulate({ startsAt, leaseMs: 2000 }, async (cluster) => {
+        const [state, [host, other]] = [interceptMigration(t), cluster.nodes];
+        const [early, late] = LIBRARY.filter(({ key }) => key.startsWith(prefixOf(OLD_MAIL, 'return'))).sort((a, b) =>
+          sortKeyOf(a.key) < sortKeyOf(b.key) ? -1 : 1,
+        );
+        const counts: number[] = [];
+        if (isConverted) await host.run(() => load([early as BackupEntry]));
+        const Counting = class extends shelfClass(quorate) {
+          override count(number: number): void {
+            counts.push(number);
+          }
+        };
+        await host.run(() => quorate.actors('return', Counting).get('hosted').note(1));
+        await cluster.advance(2000);
+        await host.run(() => load([late as BackupEntry]));
+        state.stopsAtMail = true;
+        assert.ok(await crashDuring(cluster, other, state, peek));
+        await cluster.until(() => counts.includes(1));
+        await cluster.advance(6000);
+        await other.run(() => peek().then(assertNothingOld));
+        await cluster.advance(12_000);
+        assert.deepEqual(counts, isConverted ? [0, 1] : [1]);
+      }),
+  );
 
-test('a restore that is killed in its migration continues, while instances host and read the types', (t) =>
-  simulate({ startsAt, leaseMs: 2000 }, async (cluster) => {
-    const [state, [host, tool, reader]] = [interceptMigration(t), cluster.nodes];
-    const entries = LIBRARY.filter(({ bucket }) => bucket === LOCK_BUCKET);
-    const backup: Backup = {
-      ...{ createdAt: startsAt.toISOString(), buckets: [LOCK_BUCKET], checksum: 'library', keyCount: entries.length },
-      async *batches() {
-        yield await Promise.resolve(entries);
-      },
-      close: () => Promise.resolve(),
-    };
-    const restore = (): Promise<unknown> => {
-      const store = new VoterStore(currentScheduler(), () => quorate.Cluster.status());
-      const { signal } = new AbortController();
-      return restoreBackup(backup, { store, buckets: [LOCK_BUCKET], signal, onProgress: () => undefined });
-    };
-    const library = await host.run(() => startLibrary(quorate));
-    assert.equal(await host.run(() => library.shelves.peek('small 3')), undefined);
-    await cluster.advance(6000);
-    // It has deleted some of the entries by then.
-    state.steps = 200;
-    assert.ok(await crashDuring(cluster, tool, state, restore));
-    const peeked = reader.run(() => peek());
-    await cluster.advance(4000);
-    assert.deepEqual(await tool.run(restore), { restored: entries.length, expired: 0, conflicting: 0 });
-    assert.deepEqual(await peeked, { items: [3] });
-    await host.run(() => assertNothingOld().then(() => assertLibraryWhole(library, SMALL)));
-  }));
+test(
+  'a restore that is killed in its migration continues, while instances host and read the types',
+  { skip: unlessSoak },
+  (t) =>
+    simulate({ startsAt, leaseMs: 2000 }, async (cluster) => {
+      const [state, [host, tool, reader]] = [interceptMigration(t), cluster.nodes];
+      const entries = LIBRARY.filter(({ bucket }) => bucket === LOCK_BUCKET);
+      const backup: Backup = {
+        ...{ createdAt: startsAt.toISOString(), buckets: [LOCK_BUCKET], checksum: 'library', keyCount: entries.length },
+        async *batches() {
+          yield await Promise.resolve(entries);
+        },
+        close: () => Promise.resolve(),
+      };
+      const restore = (): Promise<unknown> => {
+        const store = new VoterStore(currentScheduler(), () => quorate.Cluster.status());
+        const { signal } = new AbortController();
+        return restoreBackup(backup, { store, buckets: [LOCK_BUCKET], signal, onProgress: () => undefined });
+      };
+      const library = await host.run(() => startLibrary(quorate));
+      assert.equal(await host.run(() => library.shelves.peek('small 3')), undefined);
+      await cluster.advance(6000);
+      // It has deleted some of the entries by then.
+      state.steps = 200;
+      assert.ok(await crashDuring(cluster, tool, state, restore));
+      const peeked = reader.run(() => peek());
+      await cluster.advance(4000);
+      assert.deepEqual(await tool.run(restore), { restored: entries.length, expired: 0, conflicting: 0 });
+      assert.deepEqual(await peeked, { items: [3] });
+      await host.run(() => assertNothingOld().then(() => assertLibraryWhole(library, SMALL)));
+    }),
+);

@@ -25,6 +25,7 @@ import { until } from '../kit/wait.ts';
 import { Attacker, withLength32 } from '../kit/wire.ts';
 import { frameOf, portOf, RawNode } from './raw-node.ts';
 import { COOKIE, OURS, startResponder } from './responder-kit.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const HIDDEN = ourFlags({ hidden: true });
 const DIGEST = 1n << 26n;
@@ -95,27 +96,31 @@ test('a wrong digest, an invalid name or garbage closes the connection without a
   await assertResponds(t);
 });
 
-test('a handshake that stalls at any step is closed after seven seconds, while other nodes can connect', async (t) => {
-  const silent = new Attacker(t, 'silent@h', port);
-  const named = new Attacker(t, 'named@h', port, (peer) => peer.name('named@h'));
-  const dripping = new Attacker(t, 'dripping@h', port, (peer) => peer.write(new Uint8Array([0])));
-  const kept = await RawNode.connect(t, port, 'kept@h');
-  const again = new Attacker(t, 'kept@h', port, (peer) => peer.name('kept@h'));
-  await until(() => again.peer.lastStatus === 'alive', 'the status alive');
-  const from = performance.now();
-  for (let i = 0; i < 5; i++) {
-    await assertResponds(t, `witness${i}@h`);
-    await new Promise((resolve) => setTimeout(resolve, 1_000));
-  }
-  assert.deepEqual(
-    [silent, named, dripping, again].map(({ closed }) => closed),
-    [false, false, false, false],
-  );
-  await Promise.all([silent, named, dripping, again].map((one) => one.untilClosed('the handshake timeout')));
-  const tookMs = performance.now() - from;
-  assert.ok(tookMs > 6_500 && tookMs < 30_000, `closed after ${tookMs} ms`);
-  assert.equal(await kept.ask(atom('ping')), atom('pong'));
-});
+test(
+  'a handshake that stalls at any step is closed after seven seconds, while other nodes can connect',
+  { skip: unlessSoak },
+  async (t) => {
+    const silent = new Attacker(t, 'silent@h', port);
+    const named = new Attacker(t, 'named@h', port, (peer) => peer.name('named@h'));
+    const dripping = new Attacker(t, 'dripping@h', port, (peer) => peer.write(new Uint8Array([0])));
+    const kept = await RawNode.connect(t, port, 'kept@h');
+    const again = new Attacker(t, 'kept@h', port, (peer) => peer.name('kept@h'));
+    await until(() => again.peer.lastStatus === 'alive', 'the status alive');
+    const from = performance.now();
+    for (let i = 0; i < 5; i++) {
+      await assertResponds(t, `witness${i}@h`);
+      await new Promise((resolve) => setTimeout(resolve, 1_000));
+    }
+    assert.deepEqual(
+      [silent, named, dripping, again].map(({ closed }) => closed),
+      [false, false, false, false],
+    );
+    await Promise.all([silent, named, dripping, again].map((one) => one.untilClosed('the handshake timeout')));
+    const tookMs = performance.now() - from;
+    assert.ok(tookMs > 6_500 && tookMs < 30_000, `closed after ${tookMs} ms`);
+    assert.equal(await kept.ask(atom('ping')), atom('pong'));
+  },
+);
 
 test('a second connection with the same name replaces the first only after it has proved the cookie', async (t) => {
   const first = await RawNode.connect(t, port, 'twice@h');

@@ -10,6 +10,7 @@ import { runDiscovery } from '../../kv/node/discovery.ts';
 import { simulate } from '../../kv/tools/testing/index.ts';
 import { innerOf } from '../../runtime/process/internal-self.ts';
 import { GenServer, Next } from '../../supervisors/index.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 const LOW_LATENCY = { seed: 1, latencyMs: [5, 5] } as const;
 
@@ -41,23 +42,27 @@ test('once never calls its function with a signal that has already aborted', asy
     });
 });
 
-test('a campaign survives a partition and can be aborted at any point before it succeeds', async () => {
-  for (let atMs = 5; atMs <= 45; atMs += 10)
-    await simulate(LOW_LATENCY, async (cluster) => {
-      const [n1, n2] = cluster.nodes;
-      const ending = new AbortController();
-      const partitioned = await n1.run(() => track(leader.campaign('a', 1)));
-      const abandoned = await n2.run(() => track(leader.campaign('b', 1, { signal: ending.signal })));
-      await cluster.advance(atMs);
-      const expected = abandoned.state === 'waits' ? 'aborted' : 'done';
-      ending.abort();
-      cluster.cut(n1);
-      await cluster.advance(4000);
-      cluster.heal();
-      await cluster.advance(10_000);
-      assert.deepEqual([partitioned.state, abandoned.state], ['done', expected], `at ${atMs} ms`);
-    });
-});
+test(
+  'a campaign survives a partition and can be aborted at any point before it succeeds',
+  { skip: unlessSoak },
+  async () => {
+    for (let atMs = 5; atMs <= 45; atMs += 10)
+      await simulate(LOW_LATENCY, async (cluster) => {
+        const [n1, n2] = cluster.nodes;
+        const ending = new AbortController();
+        const partitioned = await n1.run(() => track(leader.campaign('a', 1)));
+        const abandoned = await n2.run(() => track(leader.campaign('b', 1, { signal: ending.signal })));
+        await cluster.advance(atMs);
+        const expected = abandoned.state === 'waits' ? 'aborted' : 'done';
+        ending.abort();
+        cluster.cut(n1);
+        await cluster.advance(4000);
+        cluster.heal();
+        await cluster.advance(10_000);
+        assert.deepEqual([partitioned.state, abandoned.state], ['done', expected], `at ${atMs} ms`);
+      });
+  },
+);
 
 test('without a quorum, resign cancels a pending proclaim, and an observer ends with its process or node', () =>
   simulate(LOW_LATENCY, async (cluster) => {

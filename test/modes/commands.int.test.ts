@@ -157,7 +157,7 @@ test('an actor is repaired after its only host has crashed', { skip: unlessSoak 
   assert.doesNotMatch(await store.run(['doctor', 'extra', 'postgres://app:s3cret@db/app'], usage.code), /s3cret/);
 });
 
-test('quorate lock has the longer lease of Postgres mode', { skip: SKIPS.Postgres }, async (t) => {
+test('quorate lock has the longer lease of Postgres mode', { skip: unlessSoak || SKIPS.Postgres }, async (t) => {
   const store = await Store.open(t, 'Postgres');
   await stop(await store.start(0));
   const holder = store.startCommand(['lock', 'job', '--', 'sh', '-c', 'echo has it; sleep 1000']);

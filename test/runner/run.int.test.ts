@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../kit/ports.ts';
 import { repositoryRoot } from '../../scripts/repository.ts';
+import { unlessSoak } from '../kit/soak.ts';
 
 /** Runs Node.js outside the context of the test runner. */
 function runNode(...args: readonly string[]): { readonly status: number | null; readonly stdout: string } {
@@ -46,7 +47,7 @@ test('a cleanup hook that throws does not leak an OS process or hang the test fi
   assert.throws(() => process.kill(Number(pid), 0), { code: 'ESRCH' });
 });
 
-test('--times lists a file that runs alone and a file that does not', () => {
+test('--times lists a file that runs alone and a file that does not', { skip: unlessSoak }, () => {
   const args = ['scripts/size', 'deployments/local', '--times', '--test-name-pattern=one sitting'];
   const { status, stdout } = runNode('dist/test/run.js', ...args);
   assert.match(stdout, /\d s {2}scripts\/size\.unit\.test\.ts$/m);

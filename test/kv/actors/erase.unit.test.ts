@@ -7,7 +7,7 @@ import { registersAt } from '../../../kv/coordination/registers.ts';
 import { Actor, actors, type Actors, type SentMessage } from '../../../kv/index.ts';
 import { ALL_KEYS } from '../../../kv/order.ts';
 import { repairActor } from '../../../kv/tools/admin/repairs.ts';
-import { times } from '../../kit/soak.ts';
+import { times, unlessSoak } from '../../kit/soak.ts';
 import { sleep } from '../coordination/singletons/kit.ts';
 import { countByLetter, labels, onOneNode, recordRun, simulateActors, simulated } from './kit.ts';
 
@@ -138,28 +138,32 @@ test('nothing of an erased actor is left after ten minutes', () =>
     assert.deepEqual(await n1.run(countByLetter), {});
   }));
 
-test('an erasure ends a running message and a chain of messages, and follows the calls and sends before it', () =>
-  simulateActors(Customer, { seeds: times(3) }, async ({ subjects, byRole }) => {
-    await (
-      await byRole()
-    )[1].run(async () => {
-      await subjects.send('a').registerSlowly(SECRET, 30_000);
-      await sleep(100);
-      const startedMs = Date.now();
-      const earlier = [
-        subjects.get('a').register(SECRET),
-        subjects.get('a').registerSlowly(SECRET, 50),
-        subjects.send('a').register(SECRET),
-      ];
-      await Promise.all([...earlier, subjects.erase('a')]);
-      assert.ok(Date.now() - startedMs < 5000);
-      await assertErased(subjects);
-      await subjects.send('a').loop(SECRET);
-      await sleep(100);
-      await subjects.erase('a');
-      await assertErased(subjects);
-    });
-  }));
+test(
+  'an erasure ends a running message and a chain of messages, and follows the calls and sends before it',
+  { skip: unlessSoak },
+  () =>
+    simulateActors(Customer, { seeds: times(3) }, async ({ subjects, byRole }) => {
+      await (
+        await byRole()
+      )[1].run(async () => {
+        await subjects.send('a').registerSlowly(SECRET, 30_000);
+        await sleep(100);
+        const startedMs = Date.now();
+        const earlier = [
+          subjects.get('a').register(SECRET),
+          subjects.get('a').registerSlowly(SECRET, 50),
+          subjects.send('a').register(SECRET),
+        ];
+        await Promise.all([...earlier, subjects.erase('a')]);
+        assert.ok(Date.now() - startedMs < 5000);
+        await assertErased(subjects);
+        await subjects.send('a').loop(SECRET);
+        await sleep(100);
+        await subjects.erase('a');
+        await assertErased(subjects);
+      });
+    }),
+);
 
 test('a message in the outbox of a crashed host of another type does not outlive an erasure', () =>
   simulateActors(Customer, { seeds: times(3) }, async ({ cluster, subjects, byRole }) => {
@@ -177,18 +181,22 @@ test('a message in the outbox of a crashed host of another type does not outlive
     await third.run(() => subjects.erase('a').then(() => assertErased(subjects)));
   }));
 
-test('the next host finishes an erasure that a crash has interrupted, also if its caller is gone', () =>
-  simulateActors(Customer, { actors: OPTIONS }, async ({ cluster, subjects, byRole }) => {
-    const [owner, other] = await byRole();
-    await other.run(() => fill(subjects, 5000));
-    await owner.run(() => void subjects.erase('a').catch(() => undefined));
-    await cluster.until(() => labels().includes('aborted'));
-    await cluster.advance(60);
-    cluster.crash(owner);
-    assert.ok((await other.run(countRegistersWithSecret)) > 0);
-    await cluster.advance(20_000);
-    await other.run(() => assertErased(subjects));
-  }));
+test(
+  'the next host finishes an erasure that a crash has interrupted, also if its caller is gone',
+  { skip: unlessSoak },
+  () =>
+    simulateActors(Customer, { actors: OPTIONS }, async ({ cluster, subjects, byRole }) => {
+      const [owner, other] = await byRole();
+      await other.run(() => fill(subjects, 5000));
+      await owner.run(() => void subjects.erase('a').catch(() => undefined));
+      await cluster.until(() => labels().includes('aborted'));
+      await cluster.advance(60);
+      cluster.crash(owner);
+      assert.ok((await other.run(countRegistersWithSecret)) > 0);
+      await cluster.advance(20_000);
+      await other.run(() => assertErased(subjects));
+    }),
+);
 
 test('a canceled task and an abandoned message that ignore their signals cannot bring the actor back', () =>
   onOneNode(Customer, OPTIONS, async (customers) => {

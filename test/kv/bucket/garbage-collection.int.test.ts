@@ -109,28 +109,32 @@ test('a purged key can be put again and gets a higher version', async () => {
   });
 });
 
-test('a put of a new key never has an unknown outcome because other keys are being purged', async () => {
-  await withCluster(async (cluster) => {
-    const nodes = await startedMine(cluster);
-    const deadline = performance.now() + 2000;
-    const churn = async ({ node }: Quorate, name: string): Promise<void> => {
-      for (let i = 0; performance.now() < deadline; i++) {
-        const pid = node.spawn(async (self) => void (await self.receive()));
-        await node.run(() => PaxosKV.put(`${name} ${i}`, i, { ...MINE, pid }));
-        node.send(pid, 'end');
-      }
-    };
-    const fresh = async ({ node }: Quorate, name: string): Promise<void> => {
-      for (let i = 0; performance.now() < deadline; i++)
-        assertResult(await node.run(() => PaxosKV.put(`${name} ${i}`, i, MINE)), { ok: true, value: i });
-    };
-    const workers = nodes.flatMap((node, n) =>
-      Array.from({ length: 10 }, (_, w) => [churn(node, `bound ${n} ${w}`), fresh(node, `fresh ${n} ${w}`)]).flat(),
-    );
-    await Promise.all(workers);
-    await eventually(() => nodes.every((node) => [...acceptorOf(node).keys].every(([, e]) => e.cell?.live === true)));
-  });
-});
+test(
+  'a put of a new key never has an unknown outcome because other keys are being purged',
+  { skip: unlessSoak },
+  async () => {
+    await withCluster(async (cluster) => {
+      const nodes = await startedMine(cluster);
+      const deadline = performance.now() + 2000;
+      const churn = async ({ node }: Quorate, name: string): Promise<void> => {
+        for (let i = 0; performance.now() < deadline; i++) {
+          const pid = node.spawn(async (self) => void (await self.receive()));
+          await node.run(() => PaxosKV.put(`${name} ${i}`, i, { ...MINE, pid }));
+          node.send(pid, 'end');
+        }
+      };
+      const fresh = async ({ node }: Quorate, name: string): Promise<void> => {
+        for (let i = 0; performance.now() < deadline; i++)
+          assertResult(await node.run(() => PaxosKV.put(`${name} ${i}`, i, MINE)), { ok: true, value: i });
+      };
+      const workers = nodes.flatMap((node, n) =>
+        Array.from({ length: 10 }, (_, w) => [churn(node, `bound ${n} ${w}`), fresh(node, `fresh ${n} ${w}`)]).flat(),
+      );
+      await Promise.all(workers);
+      await eventually(() => nodes.every((node) => [...acceptorOf(node).keys].every(([, e]) => e.cell?.live === true)));
+    });
+  },
+);
 
 test('purge requests are delayed by at least a second, and only the last one of a key is sent', async () => {
   const env = new VirtualEnv();

@@ -11,8 +11,9 @@ import { ROUND_MAX } from '../../../kv/storage/fields.ts';
 import { assertKey } from '../../../kv/storage/storable.ts';
 import { canonicalKey } from '../../../runtime/codec/canonical.ts';
 import { LogLimit } from '../../../runtime/node/log-limit.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
-test('a list with millions of elements is refused before it is decoded', () => {
+test('a list with millions of elements is refused before it is decoded', { skip: unlessSoak }, () => {
   assert.equal(readKeysPage(new Uint8Array(2 + 4 * 1000).fill(1, 0, 2), ALL_KEYS).entries.length, 1000);
   assert.throws(() => readKeysPage(new Uint8Array(2 + 4 * 3_000_000).fill(1, 0, 2), ALL_KEYS), { code: 'bad_frame' });
   assert.equal(readLearned(Buffer.alloc(2 * 1000, 2), Boolean).list.length, 1000);

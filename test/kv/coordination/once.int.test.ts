@@ -65,7 +65,7 @@ test('waiting callers reject with stopped when their node stops', () =>
     assert.deepEqual(codes, new Array(50).fill('stopped'));
   }));
 
-test('work under a lock can still call once while its node stops', () =>
+test('work under a lock can still call once while its node stops', { skip: unlessSoak }, () =>
   simulate({ nodes: 3, seeds: 5 }, async (cluster) => {
     const outcomes: string[] = [];
     const work = async (id: number): Promise<string> => {
@@ -80,7 +80,8 @@ test('work under a lock can still call once while its node stops', () =>
     assert.deepEqual(outcomes, []);
     await cluster.stop(cluster.node('n1'));
     assert.deepEqual(outcomes, ['done', 'done', 'done']);
-  }));
+  }),
+);
 
 test('a caller whose timeout is nearly over runs its function when the previous function fails', () =>
   simulate({ nodes: 1 }, async (cluster) => {

@@ -7,6 +7,7 @@ import { Task } from '../../../supervisors/index.ts';
 import { freePort } from '../../kit/ports.ts';
 import { until } from '../../kit/wait.ts';
 import { paxosKvOf } from '../kit/bind-to-node.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
 const epmd = { port: await freePort() };
@@ -40,7 +41,7 @@ test('a node that starts while its predecessor shuts down becomes the default no
   assert.ok((await PaxosKV.put('key', 1)).ok);
 });
 
-test('stop() resolves if the underlying LocalNode is stopped at the same time', async (t) => {
+test('stop() resolves if the underlying LocalNode is stopped at the same time', { skip: unlessSoak }, async (t) => {
   const quorate = await start(t);
   await quorate.ready();
   await Promise.all([quorate.stop(), quorate.node.stop()]);

@@ -8,6 +8,7 @@ import { hasReason } from '../../kit/log.ts';
 import { freePort } from '../../kit/ports.ts';
 import { withCluster } from '../kit/in-process-cluster.ts';
 import { badarg } from '../../kit/errors.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 test('an empty host and a data directory that starts with ~ are rejected', () =>
   withCluster(async (nodes) => {
@@ -28,7 +29,7 @@ test('a cookie with a trailing newline and wrongly inferred initial members are 
     assert.ok(hasReason(web, 'cluster_not_found', { nodes: /^web1@/ }));
   }));
 
-test('workers of node:cluster do not share their health and dashboard ports', async (t) => {
+test('workers of node:cluster do not share their health and dashboard ports', { skip: unlessSoak }, async (t) => {
   cluster.setupPrimary({ exec: fileURLToPath(new URL('../kit/forked-program.js', import.meta.url)), execArgv: [] });
   const [EPMD, taken] = [await freePort(), await freePort()];
   const fork = async (HEALTH: number): Promise<unknown> => {

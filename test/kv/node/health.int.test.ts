@@ -18,6 +18,7 @@ import { assertResult } from '../../kit/results.ts';
 import { settled, withCluster } from '../kit/in-process-cluster.ts';
 import { hasReason, reasonCodes } from '../../kit/log.ts';
 import { paxosKvOf } from '../kit/bind-to-node.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 test('a node without a quorum is live but not ready, and stays started once it has had a quorum', () =>
   withCluster(async (cluster) => {
@@ -163,7 +164,7 @@ async function withHealthServer(
   }
 }
 
-test('the health server limits idle connections and closes them after a few seconds', () =>
+test('the health server limits idle connections and closes them after a few seconds', { skip: unlessSoak }, () =>
   withHealthServer(async (_quorate, ask) => {
     const { port } = new URL((await ask('/live')).url);
     const silent = Array.from({ length: 300 }, () =>
@@ -174,7 +175,8 @@ test('the health server limits idle connections and closes them after a few seco
     await until(() => silent.filter((socket) => socket.closed).length >= 200);
     assert.equal((await ask('/live')).status, 200);
     await until(() => silent.every((socket) => socket.closed));
-  }));
+  }),
+);
 
 /** Sends `request`, and resolves to everything that was received before the connection closed. */
 function exchange(port: number, request: string): Promise<string> {

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { hasCode, type Directory } from '../../../runtime/index.ts';
 import { until } from '../../kit/wait.ts';
 import { StoredMember } from './stored-member.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 const checkpointsOf = ({ disk }: StoredMember): string[] => disk.names().filter((name) => name.includes('checkpoint'));
 
@@ -15,18 +16,22 @@ test('writes to several buckets in one turn share one sync', async () => {
   assert.equal(member.disk.syncs - before, 1);
 });
 
-test('disk use stays proportional to the live data, even if each log batch is large', async () => {
-  const [keys, valueBytes] = [400, 50_000];
-  const member = await StoredMember.create({ wasteBytesMin: 1000 });
-  let peak = 0;
-  for (let i = 0; i < 10 * keys; i++) {
-    member.set('bucket', `k${i % keys}`, 'x'.repeat(valueBytes));
-    if (i % 25 === 0) await member.synced();
-    peak = Math.max(peak, member.disk.bytes / (keys * valueBytes));
-  }
-  await member.storage.close();
-  assert.ok(peak < 5.5, `The disk held ${peak} times the live data.`);
-});
+test(
+  'disk use stays proportional to the live data, even if each log batch is large',
+  { skip: unlessSoak },
+  async () => {
+    const [keys, valueBytes] = [400, 50_000];
+    const member = await StoredMember.create({ wasteBytesMin: 1000 });
+    let peak = 0;
+    for (let i = 0; i < 10 * keys; i++) {
+      member.set('bucket', `k${i % keys}`, 'x'.repeat(valueBytes));
+      if (i % 25 === 0) await member.synced();
+      peak = Math.max(peak, member.disk.bytes / (keys * valueBytes));
+    }
+    await member.storage.close();
+    assert.ok(peak < 5.5, `The disk held ${peak} times the live data.`);
+  },
+);
 
 test('new keys are written only once, and the space of purged keys is freed', async () => {
   const member = await StoredMember.create({ wasteBytesMin: 10_000 });

@@ -9,7 +9,7 @@ import { ALL_KEYS } from '../../../kv/order.ts';
 import { simulate } from '../../../kv/tools/testing/index.ts';
 import { Random } from '../../../kv/tools/testing/random.ts';
 import { tuple } from '../../../runtime/index.ts';
-import { times } from '../../kit/soak.ts';
+import { times, unlessSoak } from '../../kit/soak.ts';
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
@@ -90,7 +90,7 @@ test('a member sends only the keys of the page or of the watched prefix, and no 
     }),
   ));
 
-test('a listing waits for an index that takes longer to build than any timeout', (t) =>
+test('a listing waits for an index that takes longer to build than any timeout', { skip: unlessSoak }, (t) =>
   simulate({ nodes: 3, seeds: 1, storage: 'memory', latencyMs: [20, 20] }, ({ nodes: [n1] }) =>
     n1.run(async () => {
       await kv.set('key', 1);
@@ -99,7 +99,8 @@ test('a listing waits for an index that takes longer to build than any timeout',
       assert.deepEqual(await PaxosKV.keys(), ['key']);
       assert.ok(mock.callCount() > 100);
     }),
-  ));
+  ),
+);
 
 test('after must be a key, and null is refused', () => {
   for (const after of [null, () => 1])

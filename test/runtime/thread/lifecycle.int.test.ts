@@ -9,6 +9,7 @@ import { Exit, isDown, LocalNode, type Self } from '../../../runtime/index.ts';
 import { createSharedTable, isAliveIn, ProcessTable } from '../../../runtime/process/table.ts';
 import { pidThread } from '../../../runtime/term/pid.ts';
 import { beforeTimer, until } from '../../kit/wait.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 const EXITING = new URL('../../fixtures/exiting-threads.js', import.meta.url).href;
 const RACING = new URL('../../fixtures/racing.js', import.meta.url).href;
@@ -55,22 +56,26 @@ test('a child is still spawned if the isolated process that requested it returns
     assert.ok((await node.processes()).some(({ registeredName }) => registeredName?.name === 'child'));
   }));
 
-test('processes can be listed while a thread is blocked, and thread numbers are reused after it is killed', () =>
-  onNode(async (self, node) => {
-    const stuck = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
-    const brief = await self.spawn(RACING, 'one', [], ISOLATED);
-    await until(async () => (await node.stats()).length === 2);
-    const killed = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
-    const lost = (): Promise<unknown> => new Promise((resolve) => node.on('thread', resolve));
-    await until(() => node.silentMs(pidThread(killed)) >= 1000);
-    self.exit(killed, Exit.kill);
-    await lost();
-    assert.ok((await beforeTimer(TIMEOUT_MS, node.processes())).length > 0);
-    self.exit(stuck, Exit.kill);
-    await lost();
-    const next = await Promise.all([1, 2, 3].map(() => self.spawn(EXITING, 'stay', [], ISOLATED)));
-    assert.deepEqual(next.map(pidThread).sort(), [stuck, brief, killed].map(pidThread));
-  }));
+test(
+  'processes can be listed while a thread is blocked, and thread numbers are reused after it is killed',
+  { skip: unlessSoak },
+  () =>
+    onNode(async (self, node) => {
+      const stuck = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
+      const brief = await self.spawn(RACING, 'one', [], ISOLATED);
+      await until(async () => (await node.stats()).length === 2);
+      const killed = await self.spawn(RACING, 'holdFor', [Infinity], ISOLATED);
+      const lost = (): Promise<unknown> => new Promise((resolve) => node.on('thread', resolve));
+      await until(() => node.silentMs(pidThread(killed)) >= 1000);
+      self.exit(killed, Exit.kill);
+      await lost();
+      assert.ok((await beforeTimer(TIMEOUT_MS, node.processes())).length > 0);
+      self.exit(stuck, Exit.kill);
+      await lost();
+      const next = await Promise.all([1, 2, 3].map(() => self.spawn(EXITING, 'stay', [], ISOLATED)));
+      assert.deepEqual(next.map(pidThread).sort(), [stuck, brief, killed].map(pidThread));
+    }),
+);
 
 test('an isolated thread survives the exit of a process that its module spawned while loading', async () => {
   for (const preload of [[], [EXITING]]) await onNode((self) => self.spawn(EXITING, 'stay', [], ISOLATED), preload);

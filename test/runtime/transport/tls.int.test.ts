@@ -27,7 +27,7 @@ import { ERL_MISSING, startErl } from '../dist/erl-node.ts';
 import { until } from '../../kit/wait.ts';
 import { makeCertificates, skipWithoutOpenssl, type Certificates } from '../../kit/certificates.ts';
 import { freePort } from '../../kit/ports.ts';
-import { SYSTEM_THREADS } from '../../kit/soak.ts';
+import { SYSTEM_THREADS, unlessSoak } from '../../kit/soak.ts';
 import { errorWith } from '../../kit/errors.ts';
 import { LogRecorder } from '../../kit/log.ts';
 
@@ -207,19 +207,23 @@ test('a socket error after a connection was rejected does not crash the OS proce
   );
 });
 
-test('the system thread is replaced even if the certificate files are no longer readable', options, async (t) => {
-  const { node: pem, nodePaths } = makeCertificates(t);
-  const epmd = { port: await freePort() };
-  const log = new LogRecorder();
-  const a = await start(t, A, { tls: pem, epmd });
-  const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: log.logger });
-  assert.equal(await a.node.connect(B), true);
-  rmSync(nodePaths.key);
-  b.node.killThread(1);
-  await until(() => a.node.nodes().length === 0);
-  await until(() => a.node.connect(B));
-  await until(() => log.has('tls_unreadable', { detail: /tls.key/ }));
-});
+test(
+  'the system thread is replaced even if the certificate files are no longer readable',
+  { ...options, skip: unlessSoak || options.skip },
+  async (t) => {
+    const { node: pem, nodePaths } = makeCertificates(t);
+    const epmd = { port: await freePort() };
+    const log = new LogRecorder();
+    const a = await start(t, A, { tls: pem, epmd });
+    const b = await start(t, B, { tls: nodePaths, threads: 1, epmd, logger: log.logger });
+    assert.equal(await a.node.connect(B), true);
+    rmSync(nodePaths.key);
+    b.node.killThread(1);
+    await until(() => a.node.nodes().length === 0);
+    await until(() => a.node.connect(B));
+    await until(() => log.has('tls_unreadable', { detail: /tls.key/ }));
+  },
+);
 
 /** Sends a name message over TLS, and disconnects once it has both a reply and a TLS session. */
 async function introduce(port: number, more: ConnectionOptions) {

@@ -13,6 +13,7 @@ import { createTestNode } from '../kit.ts';
 import { assertLinear, assertLinear8x } from '../linear.ts';
 import { PlacedCounter } from '../placed-counter.ts';
 import { badarg, errorWith } from '../../kit/errors.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 const node = createTestNode();
 
@@ -181,7 +182,7 @@ test('awaiting a task a second time rejects instead of hanging, and other tasks 
     assert.equal(await Task.await(kept), 1);
   }));
 
-test('concurrent starts take linear time, even when they finish in reverse order', () =>
+test('concurrent starts take linear time, even when they finish in reverse order', { skip: unlessSoak }, () =>
   assertLinear8x(2000, (count) =>
     node.run(async () => {
       const server = await Gatherer.startLink(count);
@@ -189,7 +190,8 @@ test('concurrent starts take linear time, even when they finish in reverse order
       const agents = await Promise.all(Array.from({ length: count }, () => Agent.start(init)));
       await Promise.all(agents.map((agent) => Agent.stop(agent)));
     }),
-  ));
+  ),
+);
 
 test('awaiting a reply that a receive has already taken rejects instead of hanging', async () => {
   const [, got] = await duringReceive(async () => {

@@ -14,6 +14,7 @@ import { loadRedisFiles } from '../../../compatibility/redis-files.ts';
 import { openInstance, skipWithoutRedis, startServers, urlsOf, type Client } from '../../../kit/redis-servers.ts';
 import { until } from '../../../kit/wait.ts';
 import { keyOf, range } from '../contract/store.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const skip = skipWithoutRedis();
 const FIXTURE = join(repositoryRoot, 'test', 'compatibility', 'fixtures', '0.1.0', 'redis');
@@ -63,19 +64,23 @@ test('the data of version 0.1.0 gets an index on every server, and is listed who
   assert.deepEqual(keys, ['fenced', 'overwritten', 'plain', ['write-once', 1]]);
 });
 
-test('a start waits for missing indexes, and reports that it makes progress', { skip }, async (t) => {
-  const servers = await startServers(t);
-  const admins = await Promise.all(servers.map((server) => server.connect()));
-  // One step of a build covers about 1,000 keys.
-  const keys = range(2500).map((i) => keyOf(i));
-  const { backend: writer } = await openInstance(t, urlsOf(servers), NAMESPACE);
-  await Promise.all(keys.map((key) => writer.change(key, () => 'value', LONG_TIMEOUT)));
-  writer.close();
-  for (const admin of admins) await admin.del(INDEX);
+test(
+  'a start waits for missing indexes, and reports that it makes progress',
+  { skip: unlessSoak || skip },
+  async (t) => {
+    const servers = await startServers(t);
+    const admins = await Promise.all(servers.map((server) => server.connect()));
+    // One step of a build covers about 1,000 keys.
+    const keys = range(2500).map((i) => keyOf(i));
+    const { backend: writer } = await openInstance(t, urlsOf(servers), NAMESPACE);
+    await Promise.all(keys.map((key) => writer.change(key, () => 'value', LONG_TIMEOUT)));
+    writer.close();
+    for (const admin of admins) await admin.del(INDEX);
 
-  const { backend, reported } = await openInstance(t, urlsOf(servers), NAMESPACE);
-  const sizes = await Promise.all(admins.map((admin) => admin.zCard(INDEX)));
-  assert.ok(sizes.filter((size) => size > keys.length / 2).length >= 2, `the indexes have ${sizes.join()} members`);
-  assert.ok(reported.startSteps > 0);
-  assert.deepEqual(await listKeys(backend), keys);
-});
+    const { backend, reported } = await openInstance(t, urlsOf(servers), NAMESPACE);
+    const sizes = await Promise.all(admins.map((admin) => admin.zCard(INDEX)));
+    assert.ok(sizes.filter((size) => size > keys.length / 2).length >= 2, `the indexes have ${sizes.join()} members`);
+    assert.ok(reported.startSteps > 0);
+    assert.deepEqual(await listKeys(backend), keys);
+  },
+);

@@ -8,6 +8,7 @@ import { kv, withLock } from '../../../../kv/index.ts';
 import { simulate, type TestCluster } from '../../../../kv/tools/testing/index.ts';
 import { SimulatedNetwork } from '../../../../kv/tools/testing/simulated-network.ts';
 import { sleep } from '../../kit/lock-requests.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const RUN_MS = 1200;
 const KEY = registerKey('test', '$once', 'result', 'key');
@@ -39,7 +40,7 @@ for (const [name, write] of Object.entries(WRITES)) {
       assert.ok(longestMs < RUN_MS / 3, `a call took ${longestMs} ms`);
     }));
 
-  test(`three voters do not starve a distant node with ${name}`, (context) => {
+  test(`three voters do not starve a distant node with ${name}`, { skip: unlessSoak }, (context) => {
     const latency = (from: number, to: number): number => (from === 3 || to === 3 ? 5 : 0.1);
     context.mock.method(SimulatedNetwork.prototype, 'latencyMs', latency);
     return simulate({ nodes: 4, clusterSize: 3 }, async (cluster) => {

@@ -135,20 +135,24 @@ test('an instance whose plan is overridden logs that once', () =>
     for (const line of lines) assert.match(line, /n[12].*when 2000 instead of 1000/);
   }));
 
-test('a job that never settles causes one warning in the cluster, and its skipped ticks cause no log lines', () =>
-  simulate({}, async (cluster) => {
-    const ticks: string[] = [];
-    const hang = ({ tick }: ScheduledRun): Promise<never> => new Promise(() => ticks.push(tick));
-    for (const node of cluster.nodes) await node.run(() => void cron('job', 1000, hang));
-    await cluster.advance(120_000);
-    const [status] = await cluster.nodes[0].run(cron.list);
-    const [run] = status?.running ?? [];
-    assert.deepEqual([ticks, status?.past.at(-1)?.outcome], [[run?.tick], 'skipped']);
-    const lines = cluster.story.filter((line) => / cron_\w+: /.test(line));
-    assert.equal(lines.length, 1);
-    for (const fact of ['cron_job_stuck', run?.tick, run?.node, run?.startedAt.toISOString(), 'timeoutMs'])
-      assert.ok(lines[0]?.includes(fact as string), fact);
-  }));
+test(
+  'a job that never settles causes one warning in the cluster, and its skipped ticks cause no log lines',
+  { skip: unlessSoak },
+  () =>
+    simulate({}, async (cluster) => {
+      const ticks: string[] = [];
+      const hang = ({ tick }: ScheduledRun): Promise<never> => new Promise(() => ticks.push(tick));
+      for (const node of cluster.nodes) await node.run(() => void cron('job', 1000, hang));
+      await cluster.advance(120_000);
+      const [status] = await cluster.nodes[0].run(cron.list);
+      const [run] = status?.running ?? [];
+      assert.deepEqual([ticks, status?.past.at(-1)?.outcome], [[run?.tick], 'skipped']);
+      const lines = cluster.story.filter((line) => / cron_\w+: /.test(line));
+      assert.equal(lines.length, 1);
+      for (const fact of ['cron_job_stuck', run?.tick, run?.node, run?.startedAt.toISOString(), 'timeoutMs'])
+        assert.ok(lines[0]?.includes(fact as string), fact);
+    }),
+);
 
 test('a long run is not reported as stuck before its next tick, or within its timeout', () =>
   simulate({ nodes: 1 }, async (cluster) => {

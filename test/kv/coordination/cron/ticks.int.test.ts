@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findSyntaxError, newestTicks, tickAfter, type Timing } from '../../../../kv/coordination/cron/ticks.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const BERLIN = 'Europe/Berlin';
 const MINUTE_MS = 60_000;
@@ -122,7 +123,7 @@ function assertAgrees(timing: Timing, readings: ReturnType<typeof readClock>, ex
     }
 }
 
-test('ticks agree with a brute-force calendar around the clock changes of many zones', () => {
+test('ticks agree with a brute-force calendar around the clock changes of many zones', { skip: unlessSoak }, () => {
   for (const [timeZone, dates] of Object.entries(CLOCK_CHANGES))
     for (const readings of dates.map((date) => readClock(timeZone, date)))
       for (const [when, matches] of Object.entries({ ...FIXED_TIMES, ...RECURRING }))

@@ -16,6 +16,7 @@ import { PostgresServer, skipWithoutPostgres, urlAt } from '../../../kit/postgre
 import { WHOLE_FILE } from '../../../kit/programs.ts';
 import { until } from '../../../kit/wait.ts';
 import { describeExternalStore, hold, startInstances, type Instance } from './store.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const skip = skipWithoutPostgres();
 const server = skip === false ? await PostgresServer.start(WHOLE_FILE) : (null as never);
@@ -92,14 +93,18 @@ test('a user who may not create tables can use the tables that a migration creat
   );
 });
 
-test('a start without a reachable database rejects, and does not reveal the password', async () => {
-  const postgres = `postgres://app:hunter2@127.0.0.1:${await freePort()}/app`;
-  await assert.rejects(startQuorate({ postgres, logger: false }), (error: Error & { code: string }) => {
-    assert.equal(error.code, 'backend_unavailable');
-    assert.match(error.message, /ECONNREFUSED/);
-    return !error.message.includes('hunter2');
-  });
-});
+test(
+  'a start without a reachable database rejects, and does not reveal the password',
+  { skip: unlessSoak },
+  async () => {
+    const postgres = `postgres://app:hunter2@127.0.0.1:${await freePort()}/app`;
+    await assert.rejects(startQuorate({ postgres, logger: false }), (error: Error & { code: string }) => {
+      assert.equal(error.code, 'backend_unavailable');
+      assert.match(error.message, /ECONNREFUSED/);
+      return !error.message.includes('hunter2');
+    });
+  },
+);
 
 test('options that do not apply to Postgres mode are refused', async () => {
   const postgres = 'postgres://127.0.0.1/app';

@@ -80,7 +80,7 @@ for (const { name, skip, open } of BACKENDS)
   );
 
 describe('the relay through Postgres', { skip: skipWithoutPostgres() }, () => {
-  it('survives a crash of the database and a silence, and leaves no rows', async (t) => {
+  it('survives a crash of the database and a silence, and leaves no rows', { skip: unlessSoak }, async (t) => {
     const server = await PostgresServer.start(t);
     const [a, b] = await startPair(t, { postgres: server.url, silenceMs: 200 });
     const received: unknown[] = [];
@@ -123,18 +123,22 @@ describe('the relay through Postgres', { skip: skipWithoutPostgres() }, () => {
     await until(() => linkOf(a, b) === 'direct' && linkOf(b, a) === 'direct');
   });
 
-  it('is not replaced under a command, because an instance does not try a direct link to it', async (t) => {
-    const [{ url }, namespace] = [await PostgresServer.start(t), randomUUID()];
-    const start = async (name: string): Promise<Instance> =>
-      (await startInstances(t, 1, { postgres: url, namespace, name }))[0] as Instance;
-    const instance = await start(await unreachableName());
-    const command = await start(`quorate-${await freePort()}-${guestTag(machineTag(), process.pid)}_a@127.0.0.1`);
-    await command(() => withLock('lock', () => undefined));
-    // The instance learns of this lease after that of the command.
-    const later = await start(`quorate-${await freePort()}@127.0.0.1`);
-    await until(() => linkOf(instance, later) === 'direct');
-    assert.deepEqual(instance.quorate.node.nodes(), [nameOf(later)]);
-    assert.equal(await command.quorate.node.connect(nameOf(instance)), true);
-    await until(() => linkOf(command, instance) === 'relay');
-  });
+  it(
+    'is not replaced under a command, because an instance does not try a direct link to it',
+    { skip: unlessSoak },
+    async (t) => {
+      const [{ url }, namespace] = [await PostgresServer.start(t), randomUUID()];
+      const start = async (name: string): Promise<Instance> =>
+        (await startInstances(t, 1, { postgres: url, namespace, name }))[0] as Instance;
+      const instance = await start(await unreachableName());
+      const command = await start(`quorate-${await freePort()}-${guestTag(machineTag(), process.pid)}_a@127.0.0.1`);
+      await command(() => withLock('lock', () => undefined));
+      // The instance learns of this lease after that of the command.
+      const later = await start(`quorate-${await freePort()}@127.0.0.1`);
+      await until(() => linkOf(instance, later) === 'direct');
+      assert.deepEqual(instance.quorate.node.nodes(), [nameOf(later)]);
+      assert.equal(await command.quorate.node.connect(nameOf(instance)), true);
+      await until(() => linkOf(command, instance) === 'relay');
+    },
+  );
 });

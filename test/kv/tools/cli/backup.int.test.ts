@@ -111,7 +111,7 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
   await until(async () => (await target.run(areGone)) === true, 'bound keys to end with their parents');
 });
 
-test('the timer of a restored actor runs without a call', async (context) => {
+test('the timer of a restored actor runs without a call', { skip: unlessSoak }, async (context) => {
   const [source, target] = await Promise.all([startCluster(context), startCluster(context)]);
   const file = join(source.machine.directory, 'backup');
   const registerAlarms = (ring: string): string => `globalThis.alarms = actors('alarm', class extends Actor {
@@ -150,14 +150,18 @@ test(
   },
 );
 
-test('a backup has the keys of a bucket that no node runs, unless that bucket is skipped', async (context) => {
-  const cluster = await startCluster(context);
-  const file = join(cluster.machine.directory, 'backup');
-  await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' }); await Supervisor.stop('Orders')`);
-  assert.equal((await succeed(cluster, 'backup', file))['saved'], 1);
-  const { saved, stoppedBuckets } = await succeed(cluster, 'backup', file, '--skip-stopped');
-  assert.deepEqual([saved, stoppedBuckets], [0, ['Orders']]);
-});
+test(
+  'a backup has the keys of a bucket that no node runs, unless that bucket is skipped',
+  { skip: unlessSoak },
+  async (context) => {
+    const cluster = await startCluster(context);
+    const file = join(cluster.machine.directory, 'backup');
+    await cluster.run(`${START_BUCKET} await put('order', 1, { bucket: 'Orders' }); await Supervisor.stop('Orders')`);
+    assert.equal((await succeed(cluster, 'backup', file))['saved'], 1);
+    const { saved, stoppedBuckets } = await succeed(cluster, 'backup', file, '--skip-stopped');
+    assert.deepEqual([saved, stoppedBuckets], [0, ['Orders']]);
+  },
+);
 
 test(
   'a backup during writes contains every write that was acknowledged before it began',

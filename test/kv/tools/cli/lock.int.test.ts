@@ -48,7 +48,7 @@ test('the command gets its arguments and all variables unchanged', async () => {
   assert.equal((await shared.startShell(line).ended).stdout, 'a b $HOME; *\n');
 });
 
-test('a short command releases its lease when it exits', async (context) => {
+test('a short command releases its lease when it exits', { skip: unlessSoak }, async (context) => {
   const { machine, node } = await startMachine(context);
   assert.equal((await lockShell(machine, 'true', '--lease', '2000').ended).status, 0);
   // A lease that was left behind would expire, with a warning, before this command ends.
@@ -93,20 +93,24 @@ test('signals are forwarded, and the lock is released when the whole process gro
   assert.equal((await waiting.ended).status, 0);
 });
 
-test('killing quorate kills its command, and the next command gets the lock when the lease expires', async () => {
-  const first = lockShell(shared, 'sleep 1000 & echo "$$ $!"; wait');
-  const [, ...pids] = await first.until(/(\d+) (\d+)/);
-  const second = lockShell(shared, 'echo second');
-  const killedMs = performance.now();
-  first.child.kill('SIGKILL');
-  await second.until(/second/);
-  // The exit of quorate does not prove that its command is gone, so it must not expire the lease.
-  assert.ok(performance.now() - killedMs > LEASE_MS_DEFAULT / 4);
-  assert.deepEqual(
-    pids.map((pid) => isAlive(pid)),
-    [false, false],
-  );
-});
+test(
+  'killing quorate kills its command, and the next command gets the lock when the lease expires',
+  { skip: unlessSoak },
+  async () => {
+    const first = lockShell(shared, 'sleep 1000 & echo "$$ $!"; wait');
+    const [, ...pids] = await first.until(/(\d+) (\d+)/);
+    const second = lockShell(shared, 'echo second');
+    const killedMs = performance.now();
+    first.child.kill('SIGKILL');
+    await second.until(/second/);
+    // The exit of quorate does not prove that its command is gone, so it must not expire the lease.
+    assert.ok(performance.now() - killedMs > LEASE_MS_DEFAULT / 4);
+    assert.deepEqual(
+      pids.map((pid) => isAlive(pid)),
+      [false, false],
+    );
+  },
+);
 
 for (const signal of ['SIGTERM', 'SIGKILL'] as const)
   test(

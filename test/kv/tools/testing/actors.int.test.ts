@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Actor, actors } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { Exit } from '../../../../runtime/index.ts';
-import { times } from '../../../kit/soak.ts';
+import { times, unlessSoak } from '../../../kit/soak.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -27,7 +27,7 @@ class Alarm extends Actor {
 const alarms = actors('alarm', Alarm, { idleMs: 5000 });
 const alarm = alarms.get('a');
 
-test('advance runs the timers of a sleeping actor, and skips days', () =>
+test('advance runs the timers of a sleeping actor, and skips days', { skip: unlessSoak }, () =>
   simulate({ seeds: times(2) }, async (cluster) => {
     const [n1] = cluster.nodes;
     const delays = [10_000, 3_600_000, 30 * DAY_MS, 31 * DAY_MS];
@@ -39,7 +39,8 @@ test('advance runs the timers of a sleeping actor, and skips days', () =>
     assert.equal(Math.round((cluster.now.getTime() - before) / 1000), (30 * DAY_MS) / 1000);
     assert.deepEqual(await n1.run(() => alarm.rang()), delays.slice(0, 3));
     await assert.rejects(cluster.advance(1, { skip: 'yes' as never }), { code: 'badarg' });
-  }));
+  }),
+);
 
 test('a test kills the activation of an actor or crashes its node, and the timer still runs', () =>
   simulate({}, async (cluster) => {

@@ -7,6 +7,7 @@ import { simulate, TestCluster, type SimulateOptions } from '../../../../kv/tool
 import { crashChannel, Exit, LocalNode } from '../../../../runtime/index.ts';
 import { currentSelf } from '../../../../runtime/internal.ts';
 import { GenServer, Next, type Call, type CallResult, type InitResult } from '../../../../supervisors/index.ts';
+import { unlessSoak } from '../../../kit/soak.ts';
 
 const countVisit = async (): Promise<void> => {
   const visits = (await kv.get<number>('visits')) ?? 0;
@@ -207,7 +208,7 @@ describe('errors in a simulation', () => {
       );
     }));
 
-  it('a short wait is not prolonged by a concurrent long wait', () =>
+  it('a short wait is not prolonged by a concurrent long wait', { skip: unlessSoak }, () =>
     simulate({}, async (cluster) => {
       const begin = cluster.now.getTime();
       const long = cluster.advance(600_000);
@@ -217,7 +218,8 @@ describe('errors in a simulation', () => {
       assert.ok(cluster.now.getTime() - begin < 600_000);
       await long;
       assert.equal(cluster.now.getTime() - begin, 600_000);
-    }));
+    }),
+  );
 
   it('operations on a crashed node fail with node_down', () =>
     simulate({}, async (cluster) => {
