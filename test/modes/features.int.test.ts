@@ -19,8 +19,8 @@ const DEPLOYMENTS = [
 
 for (const { mode, links } of DEPLOYMENTS) {
   const hasLinks = links[0] !== 'relay';
-  // Outside the soak tier, Paxos mode has the direct links, and Postgres mode has the relay.
-  const skip = (mode !== 'Paxos' && (mode !== 'Postgres' || hasLinks) && unlessSoak) || SKIPS[mode];
+  // Outside the soak tier, only Postgres mode runs, through the relay.
+  const skip = ((mode !== 'Postgres' || hasLinks) && unlessSoak) || SKIPS[mode];
   test(`every feature works in ${mode} mode${hasLinks ? '' : ' without links'}`, { skip }, async (t) => {
     const store = await Store.open(t, mode, hasLinks);
     const instances = await Promise.all(PLACES.map((place) => store.start(place)));

@@ -18,6 +18,7 @@ import {
   untilCondition,
   untilVoters,
 } from './cluster-helpers.ts';
+import { unlessSoak } from '../../kit/soak.ts';
 
 function forceReset({ node, status }: Quorate, members: number[], cluster = status?.cluster ?? ''): Promise<void> {
   return node.run(() => Cluster.forceReset({ cluster, members: namesOf(...members) }));
@@ -39,23 +40,27 @@ test('after a force reset the only survivor continues with its keys, and the clu
     await assertKeys(d);
   }));
 
-test('a force reset combines the keys of the survivors, and leaves a vacant vote for a former member', () =>
-  withCluster(async (cluster) => {
-    const options = { clusterSize: 5, replaceAfterMs: Infinity };
-    const nodes = await cluster.startSettledWith(options, 1, 2, 3, 4, 5);
-    const [a, b, ...lost] = nodes as [Quorate, Quorate, ...Quorate[]];
-    await untilVoters(nodes, 1, 2, 3, 4, 5);
-    cluster.pull(nameOf(2));
-    await putKeys(a, ['only on n1']);
-    cluster.plugIn(nameOf(2));
-    await untilVoters(nodes, 1, 2, 3, 4, 5);
-    await Promise.all(lost.map((node) => cluster.crash(node)));
-    await forceReset(b, [1, 2]);
-    const c = await cluster.start(3, options);
-    await untilVoters([a, b, c], 1, 2, 3);
-    await a.stop();
-    await assertKeys(b, ['only on n1']);
-  }));
+test(
+  'a force reset combines the keys of the survivors, and leaves a vacant vote for a former member',
+  { skip: unlessSoak },
+  () =>
+    withCluster(async (cluster) => {
+      const options = { clusterSize: 5, replaceAfterMs: Infinity };
+      const nodes = await cluster.startSettledWith(options, 1, 2, 3, 4, 5);
+      const [a, b, ...lost] = nodes as [Quorate, Quorate, ...Quorate[]];
+      await untilVoters(nodes, 1, 2, 3, 4, 5);
+      cluster.pull(nameOf(2));
+      await putKeys(a, ['only on n1']);
+      cluster.plugIn(nameOf(2));
+      await untilVoters(nodes, 1, 2, 3, 4, 5);
+      await Promise.all(lost.map((node) => cluster.crash(node)));
+      await forceReset(b, [1, 2]);
+      const c = await cluster.start(3, options);
+      await untilVoters([a, b, c], 1, 2, 3);
+      await a.stop();
+      await assertKeys(b, ['only on n1']);
+    }),
+);
 
 test('of two force resets on different sides of a partition, one wins', () =>
   withCluster(async (cluster) => {

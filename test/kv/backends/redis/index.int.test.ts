@@ -37,32 +37,36 @@ function untilIndexed(admins: readonly Client[], keyCount: number): Promise<void
   return until(async () => (await Promise.all(admins.map(isIndexed))).every(Boolean), 'the indexes');
 }
 
-test('the data of version 0.1.0 gets an index on every server, and is listed whole', { skip }, async (t) => {
-  const servers = await loadRedisFiles(t, FIXTURE);
-  const admins = await Promise.all(servers.map((server) => server.connect()));
-  const [first] = admins as [Client];
-  const entries = Object.entries(await first.hGetAll(HASH)).filter(([field]) => field.startsWith('k'));
-  const live = entries.filter(([, entry]) => entry[LIVE_AT] === '1').map(([field]) => field.slice(1));
-  assert.ok(live.length > 15 && (await first.exists(INDEX)) === 0);
-  // Version 0.1.0 read a key that is not a term to see whether a bucket is ready, which could leave a promise behind.
-  const probe = `k${toRegisterKey(bucketPrefix('jobs'), PROBE_KEY)}`;
-  for (const admin of admins) await admin.hSet(HASH, probe, '0'.repeat(LIVE_AT));
+test(
+  'the data of version 0.1.0 gets an index on every server, and is listed whole',
+  { skip: unlessSoak || skip },
+  async (t) => {
+    const servers = await loadRedisFiles(t, FIXTURE);
+    const admins = await Promise.all(servers.map((server) => server.connect()));
+    const [first] = admins as [Client];
+    const entries = Object.entries(await first.hGetAll(HASH)).filter(([field]) => field.startsWith('k'));
+    const live = entries.filter(([, entry]) => entry[LIVE_AT] === '1').map(([field]) => field.slice(1));
+    assert.ok(live.length > 15 && (await first.exists(INDEX)) === 0);
+    // Version 0.1.0 read a key that is not a term to see whether a bucket is ready, which could leave a promise behind.
+    const probe = `k${toRegisterKey(bucketPrefix('jobs'), PROBE_KEY)}`;
+    for (const admin of admins) await admin.hSet(HASH, probe, '0'.repeat(LIVE_AT));
 
-  const { backend } = await openInstance(t, urlsOf(servers), NAMESPACE);
-  assert.deepEqual((await listKeys(backend)).toSorted(), live.toSorted());
-  await untilIndexed(admins, live.length);
-  await first.flushAll();
-  await untilIndexed(admins, live.length);
+    const { backend } = await openInstance(t, urlsOf(servers), NAMESPACE);
+    assert.deepEqual((await listKeys(backend)).toSorted(), live.toSorted());
+    await untilIndexed(admins, live.length);
+    await first.flushAll();
+    await untilIndexed(admins, live.length);
 
-  const quorate = await startQuorate({ ...OPTIONS, logger: false, redis: urlsOf(servers) });
-  t.after(() => quorate.stop());
-  const keys: unknown[] = [];
-  await quorate.node.run(async () => {
-    for await (const { key } of kv.list()) keys.push(key);
-  });
-  // The other keys of the bucket were deleted, or have expired.
-  assert.deepEqual(keys, ['fenced', 'overwritten', 'plain', ['write-once', 1]]);
-});
+    const quorate = await startQuorate({ ...OPTIONS, logger: false, redis: urlsOf(servers) });
+    t.after(() => quorate.stop());
+    const keys: unknown[] = [];
+    await quorate.node.run(async () => {
+      for await (const { key } of kv.list()) keys.push(key);
+    });
+    // The other keys of the bucket were deleted, or have expired.
+    assert.deepEqual(keys, ['fenced', 'overwritten', 'plain', ['write-once', 1]]);
+  },
+);
 
 test(
   'a start waits for missing indexes, and reports that it makes progress',

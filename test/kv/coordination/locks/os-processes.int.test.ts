@@ -87,20 +87,24 @@ const PARTITIONS: Record<string, LinkMode> = {
 };
 
 for (const [name, mode] of Object.entries(PARTITIONS))
-  test(`a partitioned holder stops before the next one starts: ${name}`, async (t) => {
-    const [[first, second], network] = await startBehindProxies(t);
-    const workLog = createWorkLog();
-    const before = await hold(first, 'job', { workLog });
-    const partition = network.around(1, mode);
-    await partition.begin();
-    const after = await hold(second, 'job', { workLog });
-    await untilLost(first);
-    await partition.end();
-    await second.kill();
-    const again = await hold(first, 'job', { workLog });
-    assert.deepEqual(turnsIn(workLog), [before.token, after.token, again.token]);
-    assert.ok(before.token < after.token && after.token < again.token);
-  });
+  test(
+    `a partitioned holder stops before the next one starts: ${name}`,
+    { skip: mode.kind !== 'silent' && unlessSoak },
+    async (t) => {
+      const [[first, second], network] = await startBehindProxies(t);
+      const workLog = createWorkLog();
+      const before = await hold(first, 'job', { workLog });
+      const partition = network.around(1, mode);
+      await partition.begin();
+      const after = await hold(second, 'job', { workLog });
+      await untilLost(first);
+      await partition.end();
+      await second.kill();
+      const again = await hold(first, 'job', { workLog });
+      assert.deepEqual(turnsIn(workLog), [before.token, after.token, again.token]);
+      assert.ok(before.token < after.token && after.token < again.token);
+    },
+  );
 
 test("negative control: with takeover: 'fenced', the work log shows the overlap with a partitioned holder", async (t) => {
   const [[first, second], network] = await startBehindProxies(t);
