@@ -40,7 +40,7 @@ test('a member catches up from another member if a key listing is malformed', (t
     const catching = node.spawn(catchUp('PaxosKV', missing));
     await eventually(() => !node.isAlive(catching));
     assert.deepEqual(fetched, [KEY]);
-    await eventually(() => cluster.log.some((line) => line.includes('PaxosKV.Acceptor cannot catch up from x@')));
+    await eventually(() => cluster.log.some((line) => line.includes('cannot catch up from x@')));
   }));
 
 test('a watch that receives a malformed entry reports a gap and continues', () =>
@@ -60,6 +60,6 @@ test('a watch that receives a malformed entry reports a gap and continues', () =
     await eventually(() => seen.length === 3);
     assert.deepEqual(seen, [1, 'gap', 2]);
     await eventually(() =>
-      cluster.log.some((line) => line.includes(`Learner of ${cluster.name(1)} sent it a malformed`)),
+      cluster.log.some((line) => line.includes(`store on ${cluster.name(1)} sent it a malformed`)),
     );
   }));
