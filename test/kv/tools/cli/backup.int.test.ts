@@ -76,7 +76,7 @@ test('a restore keeps values, key types and lifetimes', async (context) => {
 
   await assertRefused(target, file, /Orders/);
   await target.run(`${START_BUCKET} await kv.set('mine', 1);`);
-  await assertRefused(target, file, /PaxosKV/);
+  await assertRefused(target, file, /data in the key-value store/);
   await target.run(`await kv.delete('mine'); await Paxtor.lock('a lock is not data');`);
   const truncated = `${file}.truncated`;
   writeFileSync(truncated, readFileSync(file).subarray(0, -100));
