@@ -146,11 +146,11 @@ export const ACTOR_ERRORS = {
   actor_call_forgotten: ['too_old', '<call> may have run, but its result is no longer stored. It was not run again.'],
   actor_call_timeout: [
     'timeout',
-    '<call> got no reply within <timeoutMs> ms and may have taken effect. The actor is busy, or there is no quorum.',
+    '<call> got no reply within <timeoutMs> ms and may have taken effect. The actor is busy, or the store is unavailable.',
   ],
   actor_no_host: [
     'timeout',
-    '<call> found no host within <timeoutMs> ms. No reachable instance hosts this type, or there is no quorum.',
+    '<call> found no host within <timeoutMs> ms. No reachable instance hosts this type, or the store is unavailable.',
   ],
   actor_call_aborted: ['aborted', 'The wait for <call> was aborted.'],
   actor_call_stopped: ['stopped', 'This node stopped before <call> got its reply.'],

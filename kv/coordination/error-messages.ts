@@ -5,7 +5,7 @@ export const COORDINATION_ERRORS = {
   // Waiting for a lock
   lock_wait_timeout: [
     'timeout',
-    '<operation>: timed out waiting for the lock on <name>. It is held, or there is no quorum.',
+    '<operation>: timed out waiting for the lock on <name>. It is held, or the store is unavailable.',
   ],
   lock_wait_aborted: ['aborted', '<operation>: the wait for the lock on <name> was aborted.'],
   lock_queue_full: [
@@ -60,7 +60,7 @@ export const COORDINATION_ERRORS = {
   ],
   singleton_timeout: [
     'timeout',
-    'The singleton <name> was not running within <timeoutMs> ms. It is starting, its node was lost, or there is no quorum.',
+    'The singleton <name> was not running within <timeoutMs> ms. It is starting, its node was lost, or the store is unavailable.',
   ],
   singleton_overloaded: [
     'overloaded',
@@ -71,7 +71,10 @@ export const COORDINATION_ERRORS = {
 
   // Arguments and once
   invalid_argument: ['invalid_value', '<operation>: <path> must be <expected>.'],
-  once_timed_out: ['timeout', 'once: timed out waiting for <name>. Another caller runs it, or there is no quorum.'],
+  once_timed_out: [
+    'timeout',
+    'once: timed out waiting for <name>. Another caller runs it, or the store is unavailable.',
+  ],
   once_aborted: ['aborted', 'once: the wait for <name> was aborted.'],
   once_result_unstorable: [
     'invalid_value',

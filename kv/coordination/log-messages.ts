@@ -69,7 +69,7 @@ const withStack = ({ detail, stack }: Failure): string => [detail, ...stack].joi
 export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   lease_lost: error(
     (f) =>
-      `This node could not renew its lease for ${f.silentMs} ms and has lost its locks and singletons (${f.locks}). Check the quorum, the disks and the system clock, or raise leaseMs.`,
+      `This node could not renew its lease for ${f.silentMs} ms and has lost its locks and singletons (${f.locks}). Check the store, the disks and the system clock, or raise leaseMs.`,
   ),
   lease_expired: warn((f) => `The lease of ${f.peer} has expired. Other nodes take over its locks and singletons.`),
   lock_wait_stuck: warn(
@@ -150,7 +150,7 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
   ),
   cron_ticks_missed: error(
     (f) =>
-      `Missed ticks, because there was no instance or no quorum: ${f.first}${f.last === f.first ? '' : f.last === null ? ' and possibly later ones' : ` to ${f.last}`}. See the option missed.`,
+      `Missed ticks, because no instance ran or the store was unavailable: ${f.first}${f.last === f.first ? '' : f.last === null ? ' and possibly later ones' : ` to ${f.last}`}. See the option missed.`,
   ),
   cron_no_instance: warn(
     (f) =>

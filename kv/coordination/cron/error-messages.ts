@@ -23,7 +23,7 @@ export const CRON_ERRORS = {
     'invalid_value',
     'Skipped a run of <name>, because this instance was already called for the same tick. Unless the clocks have just changed, give each job its own name. To change the times while the application runs, use cron(name, when, job).',
   ],
-  tick_claim_timed_out: ['timeout', 'Skipped a tick of <name>, because there was no quorum for <timeoutMs> ms.'],
+  tick_claim_timed_out: ['timeout', 'Skipped a tick of <name>, because the store was unavailable for <timeoutMs> ms.'],
 } as const;
 
 export const cronError: StoreErrorFactory<typeof CRON_ERRORS> = storeErrorFactory(CRON_ERRORS);

@@ -78,7 +78,7 @@ function ActionDialog({
         </button>
         {isOpen && (
           <button type="button" class="sure" onClick={once(confirm)}>
-            Confirm {label.toLowerCase()}
+            Confirm {label.charAt(0).toLowerCase() + label.slice(1)}
           </button>
         )}
       </div>

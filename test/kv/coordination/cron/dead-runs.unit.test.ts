@@ -1,7 +1,7 @@
 /** `cron.list` while the only instance of a schedule fails during a run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cron } from '../../../../kv/index.ts';
+import { cron, type ScheduleStatus } from '../../../../kv/index.ts';
 import { simulate } from '../../../../kv/tools/testing/index.ts';
 import { sleep } from '../singletons/kit.ts';
 
@@ -13,7 +13,7 @@ for (const hasRunBefore of [false, true])
       await runner.run(() => void cron('import', 1000, () => (quickRuns-- > 0 ? undefined : sleep(600_000))));
       await cluster.advance(8000);
       const look = async (): Promise<number[]> => {
-        const [{ running = [], past = [] } = {}] = await other.run(() => cron.list());
+        const [{ running, past }] = (await other.run(() => cron.list())) as [ScheduleStatus];
         return [running.length, past.filter(({ outcome }) => outcome === 'died').length];
       };
       assert.deepEqual(await look(), [1, 0]);

@@ -140,10 +140,10 @@ const CHECKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await confirm(page, /^Discarded/);
     await task.waitFor({ state: 'detached' });
     await row(card('Backlogs by group'), 'zeta').waitFor({ state: 'detached' });
-    await type.getByRole('button', { name: 'Pause' }).click();
+    await page.getByRole('button', { name: 'Pause export' }).click();
     await confirm(page, /^Paused/);
     await type.getByText('paused').waitFor();
-    await type.getByRole('button', { name: 'Resume' }).click();
+    await page.getByRole('button', { name: 'Resume export' }).click();
     await confirm(page, /^Resumed/);
     await type.getByText('throttled by').waitFor();
   },

@@ -37,35 +37,32 @@ export function Types({
       rows={types}
       keyOf={({ type }) => type}
       chosen={types.length > 1 ? chosen : undefined}
-      isStacked
       columns={[
-        { title: 'Type', className: 'name', cell: ({ type }) => <a href={linkTo('actors', { type })}>{type}</a> },
-        { title: 'Status', cell: (type) => <Status type={type} /> },
-        { title: 'Active', className: 'right', cell: fromHosts(({ activeActors }) => count(activeActors)) },
+        { title: 'Type', className: 'name', cell: (type) => <Name type={type} /> },
+        { title: 'Active', className: 'right wide', cell: fromHosts(({ activeActors }) => count(activeActors)) },
         { title: 'Backlog', className: 'right', cell: ({ waitingMessages }) => amount(waitingMessages) },
         {
-          title: 'Oldest',
-          className: 'right',
+          title: 'Oldest message',
+          className: 'right wide',
           cell: fromHosts(({ oldestMessageMs }) => (oldestMessageMs === 0 ? '–' : duration(oldestMessageMs))),
         },
-        { title: 'Tasks', className: 'right', cell: ({ tasks }) => (tasks === 0 ? '–' : count(tasks)) },
+        { title: 'Tasks', className: 'right wide', cell: ({ tasks }) => (tasks === 0 ? '–' : count(tasks)) },
         { title: 'Failing', className: 'right', cell: ({ failing }) => failures(failing) },
         { title: 'Parked', className: 'right', cell: ({ parked }) => failures(parked) },
-        { title: 'Runs per second', cell: ({ type }) => <Rate type={type} /> },
-        { title: '', className: 'right', cell: (type) => <Pause type={type} /> },
+        { title: 'Runs per second', className: 'wide', cell: ({ type }) => <Rate type={type} /> },
       ]}
     />
   );
 }
 
-function Status({ type: { hosts, isPaused, throttledBy } }: { readonly type: ObservedActorType }): JSX.Element {
+function Name({ type: { type, hosts, isPaused, throttledBy } }: { readonly type: ObservedActorType }): JSX.Element {
   const warnings = [
     ...(hosts.length === 0 ? ['no host'] : []),
     ...(isPaused ? ['paused'] : throttledBy.map((limit) => `throttled by ${limit}`)),
   ];
   return (
     <div class="pills">
-      {warnings.length === 0 && <span class="soft">running</span>}
+      <a href={linkTo('actors', { type })}>{type}</a>
       {warnings.map((text) => (
         <Pill key={text} health="warning">
           {text}
@@ -75,17 +72,17 @@ function Status({ type: { hosts, isPaused, throttledBy } }: { readonly type: Obs
   );
 }
 
-function Pause({ type: { type, isPaused } }: { readonly type: ObservedActorType }): JSX.Element {
+export function Pause({ type: { type, isPaused } }: { readonly type: ObservedActorType }): JSX.Element {
   return isPaused ? (
     <ActionButton
       action={{ kind: 'resume', type }}
-      label="Resume"
+      label={`Resume ${type}`}
       question={`Start the messages, tasks and timers of ${type} again?`}
     />
   ) : (
     <ActionButton
       action={{ kind: 'pause', type }}
-      label="Pause"
+      label={`Pause ${type}`}
       question={`Start no further messages, tasks and timers of ${type}? Calls continue.`}
     />
   );

@@ -8,7 +8,7 @@ import { useDashboard } from '../context.ts';
 import { hasFailures } from '../health.ts';
 import { usePolled } from '../poll.ts';
 import { Loaded, NoMatch, Pager } from '../states.tsx';
-import { Shards, Types } from './actor-types.tsx';
+import { Pause, Shards, Types } from './actor-types.tsx';
 import { Failing, Groups, Parked, Tasks } from './actor-work.tsx';
 import { ActorLink, OneActor, Place } from './actor.tsx';
 
@@ -24,7 +24,7 @@ export function ActorsView(): JSX.Element {
   return (
     <>
       {type !== undefined && actor !== undefined && <OneActor key={`${type} ${actor}`} type={type} id={actor} />}
-      <Card title="Actor types">
+      <Card title="Actor types" tools={status && <Pause type={status} />}>
         <Loaded polled={actorTypes}>{(all) => <Types types={all} chosen={type} />}</Loaded>
       </Card>
       {status !== undefined && (
@@ -50,7 +50,7 @@ function Actors({ type }: { readonly type: string }): JSX.Element {
         {(page) => (
           <>
             {page.shown.length === 0 && page.next === null && (
-              <NoMatch what="actor">No actor of this type has stored anything.</NoMatch>
+              <NoMatch what="actor">No actor of this type has a state or a timer.</NoMatch>
             )}
             {page.shown.length > 0 && (
               <Table
