@@ -83,11 +83,13 @@ The callers share one OS process, unless a row names three instances. With three
 
 - **quorate** commits the calls that arrive together in one write. One key is its best case, and many keys are the usual case.
 - **workerd** runs each counter as a Durable Object, on one machine and without the replication of Cloudflare's service.
-- **Restate** runs each counter as a virtual object, on one server with ${RESTATE_PARTITIONS} partitions and without journal retention. The server calls a Node.js handler over HTTP/2.
+- **Restate** runs each counter as a virtual object, on one server with ${RESTATE_PARTITIONS} partitions and without journal retention.
+  The server calls a Node.js handler over HTTP/2.
 - **DBOS** has no actors. A call is a workflow with one step that updates a row, and DBOS also records the workflow and the step.
 - **Plain \`UPDATE\`** is one prepared statement, with a connection per caller.
 
-"In process" means a library, which talks to its disk or database directly. The figures of workerd and Restate also include an HTTP request for each call.`;
+"In process" means a library, which talks to its disk or database directly.
+The figures of workerd and Restate also include an HTTP request for each call.`;
 
 const QUEUE_METHOD = `64 callers enqueue jobs for 1,000 keys, in the OS process of the only worker. Each job has its own call, which returns when the job is synced.
 The bulk calls of the queues would be faster. All systems except BullMQ start the jobs of a key in order, and the run checks that order.

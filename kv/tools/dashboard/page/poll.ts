@@ -46,7 +46,6 @@ export function usePolled<T>(path: string, everyMs: number, onValue?: (value: T)
         setPolled({
           path,
           value,
-          // oxlint-disable-next-line no-restricted-properties -- The browser has no `Env`.
           atMs: Date.now() - ageMs,
           problem: ageMs > OVERDUE_MS ? 'Reading it is slow.' : undefined,
         });

@@ -34,7 +34,7 @@ export function Loaded<T>({ polled: { value, atMs, problem }, children }: Loaded
 
 /** Says when a figure that is no longer current was true. */
 export function AsOf({ atMs }: { readonly atMs: number | null | undefined }): JSX.Element | null {
-  return atMs == null ? null : <span class="as-of">As of {moment(atMs, Date.now())}.</span>;
+  return atMs == null ? null : <span>As of {moment(atMs, Date.now())}.</span>;
 }
 
 /** The placeholder for an empty list. */
