@@ -25,6 +25,8 @@ const STACK_MAX = 12;
 const CAUSES_MAX = 4;
 /** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
 const CLI_NODE = /^quorate-.+-\d+-[\da-f]+@/;
+/** These frames differ between crashes in one place. */
+const EVENT_LOOP_FRAME = /node:internal\/(?:process\/task_queues|timers)/;
 
 type NewEvent = Pick<NodeEvent, 'kind' | 'subject' | 'text'> & Partial<NodeEvent>;
 
@@ -102,7 +104,7 @@ export class EventLog {
       kind: 'crash',
       subject,
       text,
-      stack: stack.slice(0, STACK_MAX),
+      stack: stack.filter((frame) => !EVENT_LOOP_FRAME.test(frame)).slice(0, STACK_MAX),
       causes: causesOf(error),
       isError: true,
     });

@@ -280,7 +280,7 @@ test('the reporter answers valid queries from other nodes and refuses anything e
     const stranger = await cluster.stranger('s@127.0.0.1');
     const ask = (question: unknown): Promise<unknown> =>
       stranger.run((self) => callServer(self, tuple2(REPORTER, nameAtom(cluster.name(1))), question));
-    assert.equal(((await ask({ kind: 'report' })) as { node: string }).node, cluster.name(1));
+    assert.equal(((await ask({ kind: 'report' })) as { value: { node: string } }).value.node, cluster.name(1));
     const long = { kind: 'processes', by: 'memory', find: 'x'.repeat(10_000) };
     for (const question of [{ kind: 'stop' }, { kind: 'process' }, long, 5])
       assert.equal(String(await ask(question)), String(tuple2(nameAtom('error'), nameAtom('badarg'))));
