@@ -15,7 +15,7 @@ import {
 /** `key` describes a term, and `since` is a time in ISO format. */
 export interface CoordinationLogFields {
   lease_lost: { locks: number; silentMs: number };
-  lease_expired: { peer: string };
+  lease_expired: { peer: string; host: string | null; osPid: number | null };
   lock_wait_stuck: { key: string; since: string; callSite: string };
   lock_function_failed: { key: string; detail: string };
   /** `names` describes the first ten locks. */
@@ -71,7 +71,10 @@ export const COORDINATION_LOG: LogTable<CoordinationLogFields> = {
     (f) =>
       `This node could not renew its lease for ${f.silentMs} ms and has lost its locks and singletons (${f.locks}). Check the store, the disks and the system clock, or raise leaseMs.`,
   ),
-  lease_expired: warn((f) => `The lease of ${f.peer} has expired. Other nodes take over its locks and singletons.`),
+  lease_expired: warn(
+    (f) =>
+      `The lease of ${f.peer}${f.host === null ? '' : ` (${f.host}, pid ${f.osPid})`} has expired. Other nodes take over its locks and singletons.`,
+  ),
   lock_wait_stuck: warn(
     (f) =>
       `The request for the lock on ${f.key} at ${f.callSite} has been waiting since ${f.since} for a holder on the same thread. Locks are not reentrant: if the request is nested in that holder, pass the hold down instead.`,

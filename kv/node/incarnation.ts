@@ -64,7 +64,7 @@ export function incarnationAt(
       processTable !== null && other.processTable === processTable && isNeighbor(other.node) && !isRunning(other.osPid)
     );
   };
-  return { describe, hasEnded };
+  return { describe, hasEnded, osProcessOf: osProcessIn };
 }
 
 /** Where the node of a lease runs, or null if its description does not say. */

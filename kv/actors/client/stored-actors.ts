@@ -15,7 +15,7 @@ import { within } from '../../waiting.ts';
 import { isActorKey, KEY_LENGTH_MAX, type Address } from '../address.ts';
 import { OpenedState } from '../state/opened-state.ts';
 import type { ClassProfile } from '../state/profile.ts';
-import { exists, EXISTS_BYTES, existsIn, headIn, type Head } from '../storage/head.ts';
+import { EXISTING, exists, EXISTS_BYTES, hasAnyFlag, headIn, type Head } from '../storage/head.ts';
 import { actorOfHead, headKey } from '../storage/row-keys.ts';
 import { channelAt } from './channel.ts';
 import { listing, type Listing } from './listing.ts';
@@ -77,12 +77,13 @@ function listActors<T>(
   });
 }
 
-/** Yields the heads of the actors that exist, cut to `valueBytes`, which must be at least `EXISTS_BYTES`. */
+/** Yields the heads of the actors with any of the flags, cut to `valueBytes`, which must be at least `EXISTS_BYTES`. */
 export async function* headsOf(
   at: Scheduler,
   type: string,
   options: ActorKeysOptions,
   valueBytes: number,
+  flags: number = EXISTING,
 ): AsyncGenerator<readonly [string, string], void> {
   const { prefix = '', after, limit = Infinity, signal } = options;
   const { committed } = channelAt(at, type);
@@ -94,7 +95,7 @@ export async function* headsOf(
     const { rows, last } = (await within(request, at.env, Infinity, signal)) as RowPage;
     for (const [key, row] of rows) {
       if (signal?.aborted === true) throw aborted('not-applied');
-      if (!existsIn(row)) continue;
+      if (!hasAnyFlag(row, flags)) continue;
       yield [actorOfHead(key), row];
       if (--left === 0) return;
     }

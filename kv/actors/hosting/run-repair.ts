@@ -9,6 +9,7 @@ import { beginErasure, finishErasure } from '../messages/erasure.ts';
 import { returned } from '../outcome.ts';
 import type { Transaction } from '../state/transaction.ts';
 import type { ActorRecord } from '../storage/record.ts';
+import { listedIdOf } from '../storage/timer-id.ts';
 import type { HostedShard } from './hosted-shard.ts';
 import { planRepair, type Repair } from './repair.ts';
 
@@ -51,7 +52,7 @@ export async function repairWithoutTurn(actor: RepairedActor, call: ActorCall): 
     return RETRY;
   }
   // The running method has its own copy of the timers.
-  if (running === null || record.timers.some(({ parkedId }) => parkedId === repair.id)) return RETRY;
+  if (running === null || record.timers.some((timer) => listedIdOf(timer) === repair.id)) return RETRY;
   return runRepair(actor, call, () => actor.running === running);
 }
 

@@ -43,7 +43,7 @@ export function lanesOf(at: Scheduler, definition: Definition, record: ActorReco
       (next === undefined
         ? isLimitedLane(record.notes.lanes?.[Number(isTask)] ?? '')
         : needsPermit(definition, messageIn(next.value).method, isTask));
-    return isLimited ? LIMITED + group : group && UNLIMITED + group;
+    return (isLimited ? LIMITED : UNLIMITED) + group;
   };
   return [laneOf(inbox.loaded[0], false), laneOf(record.nextTask, true)];
 }

@@ -4,6 +4,7 @@ import { scanRows } from '../../shards/pages.ts';
 import { encodeMessage, messageIn, type Message } from '../message.ts';
 import type { ActorRecord } from '../storage/record.ts';
 import type { RowQueue } from '../storage/row-queue.ts';
+import { listedIdOf } from '../storage/timer-id.ts';
 import { unlistAsFailing } from './failing.ts';
 import { parkedIn } from './parked.ts';
 
@@ -19,7 +20,7 @@ export interface Decisions {
 /** Resolves to null if the actor has no such message. No message may leave a queue meanwhile. */
 export async function findMessage(record: ActorRecord, id: string): Promise<Decisions | null> {
   const { notes, mail, rows, keys } = record;
-  const timer = record.timers.find(({ parkedId }) => parkedId === id);
+  const timer = record.timers.find((one) => listedIdOf(one) === id);
   if (timer !== undefined) {
     const again = {
       ...timer,

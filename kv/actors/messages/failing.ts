@@ -14,9 +14,9 @@ import { FAILING, failingKey, tagOf } from '../storage/row-keys.ts';
 export interface FailingWork {
   /** The key of the actor. */
   readonly key: string;
-  readonly kind: 'message' | 'timer';
-  /** The id of the message, or the name of the timer. */
   readonly id: string;
+  /** The name of a timer, or null for a message. */
+  readonly timer: string | null;
   readonly method: string;
   /** The beginning of the latest error's message. */
   readonly error: string;
@@ -28,9 +28,9 @@ export interface FailingWork {
 const ERROR_LENGTH_MAX = 1000;
 
 export function listAsFailing(record: ActorRecord, work: Omit<FailingWork, 'key'>): void {
-  const { kind, id, method, error, attempts, retryMs } = work;
-  const fields = [record.key, kind, id, method, error.slice(0, ERROR_LENGTH_MAX), attempts, retryMs];
-  record.rows.set(failingKey(record.tag, kind, id), termToText(fields));
+  const { id, timer, method, error, attempts, retryMs } = work;
+  const fields = [record.key, id, timer, method, error.slice(0, ERROR_LENGTH_MAX), attempts, retryMs];
+  record.rows.set(failingKey(record.tag, timer === null ? 'message' : 'timer', timer ?? id), termToText(fields));
 }
 
 /** Must be called when a message leaves the actor's queues permanently. The record does this for its timers. */
@@ -41,9 +41,9 @@ export function unlistAsFailing(record: ActorRecord, { id, attempts }: Message):
 /** Lists the work of one actor, or of all. Rejects with a `StoreError`. */
 export async function* listFailing(committed: CommittedRows, only?: string): AsyncGenerator<FailingWork, void> {
   const [shard, tag] = only === undefined ? [null, ''] : [shardOfActor(only), tagOf(only)];
-  type Fields = [string, FailingWork['kind'], string, string, string, number, number];
+  type Fields = [string, string, string | null, string, string, number, number];
   for await (const [, row] of scanRows((query) => committed.page(shard, query), rangeOfPrefix(FAILING + tag))) {
-    const [key, kind, id, method, error, attempts, retryMs] = textToTerm(row) as Fields;
-    yield { key, kind, id, method, error, attempts, retryMs };
+    const [key, id, timer, method, error, attempts, retryMs] = textToTerm(row) as Fields;
+    yield { key, id, timer, method, error, attempts, retryMs };
   }
 }

@@ -111,7 +111,7 @@ export function onFailure(actor: FailingActor, message: Message, failure: Failur
   if (delayMs !== 'park') {
     log(at, { code: 'actor_message_failed', ...fields, retryMs: delayMs, stack });
     const [{ id, method }, retryMs] = [message, nowMs + delayMs];
-    listAsFailing(record, { kind: 'message', id, method, error: detail, attempts, retryMs });
+    listAsFailing(record, { id, timer: null, method, error: detail, attempts, retryMs });
     return retried({ ...failed, retryMs }, outcome);
   }
   // A message that reuses a key is most likely a duplicate, on which no later message depends.

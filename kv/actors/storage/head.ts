@@ -106,15 +106,17 @@ type Fields = readonly [
   Notes,
 ];
 
-/** The first byte says whether the actor exists, so a listing needs no more. */
+/** The first byte is a digit with these two bits, so a listing needs no more. */
 export const EXISTS_BYTES = 1;
-const [EXISTING, NOT_EXISTING] = ['1', '0'];
+export const EXISTING = 1;
+export const HAS_MESSAGES = 2;
 
 export function encodeHead(head: Head): string {
   const { state, layout, timers, results, purgeMs, mail, scheduled, notes } = head;
   const stored = layout === undefined ? null : ([layout.version, layout.deleted, layout.replaced] as const);
   const fields: Fields = [stored, timers, results, purgeMs, mail, scheduled, notes];
-  return (exists(head) ? EXISTING : NOT_EXISTING) + field(termToText(fields)) + field(state);
+  const flags = (exists(head) ? EXISTING : 0) | (messagesOf(head) > 0 ? HAS_MESSAGES : 0);
+  return String(flags) + field(termToText(fields)) + field(state);
 }
 
 export function headIn(row: string | null): Head | null {
@@ -130,8 +132,13 @@ export function exists({ state, timers }: Pick<Head, 'state' | 'timers'>): boole
   return state !== null || timers.length > 0;
 }
 
-export function existsIn(row: string): boolean {
-  return row.startsWith(EXISTING);
+/** The number of its messages and tasks, including those that are delayed or parked. */
+export function messagesOf({ mail, notes: { parked = 0 } }: Pick<Head, 'mail' | 'notes'>): number {
+  return parked + (mail === null ? 0 : mail[0][0] + mail[1][0] + mail[2][0]);
+}
+
+export function hasAnyFlag(row: string, flags: number): boolean {
+  return (Number(row.charAt(0)) & flags) !== 0;
 }
 
 /** A state that was stored without a version has version 1. */

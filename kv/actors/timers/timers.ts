@@ -1,5 +1,4 @@
 /** Runs the timers of one actor that are due. A timer is removed in the commit of its method. */
-import { createHash } from 'node:crypto';
 import { log } from '../../coordination/log-messages.ts';
 import { labelOf } from '../address.ts';
 import type { Receiver } from '../messages/deliverer.ts';
@@ -20,6 +19,7 @@ import { attemptsAfter, crashOutcome, isCrash } from '../messages/quarantine.ts'
 import { failureCodeOf, failureOf, hasReturned, type Outcome } from '../outcome.ts';
 import type { ActorTimer } from '../storage/head.ts';
 import type { ActorRecord } from '../storage/record.ts';
+import { listedIdOf, timerIdOf } from '../storage/timer-id.ts';
 
 /** Timers are started for this long. The others wait for the next round, so that other actors get their slots. */
 const STEP_MS = 100;
@@ -51,7 +51,7 @@ function runTimer(actor: Receiver, timer: ActorTimer): void | Promise<void> {
   const { name, method, args, firstDueMs } = timer;
   const callId = `${labelOf(actor.definition.type, actor.record.key, method)}/${name}@${firstDueMs}`;
   const [{ runner }, run] = [actor, { attempt: timer.failures + 1 }];
-  runner.messageId = timer.parkedId ?? null;
+  runner.messageId = listedIdOf(timer);
   return runner.invoke({ callId, method, args, path: [], timer, stored: run }, (outcome) => {
     runner.messageId = null;
     if (!hasReturned(outcome) && actor.record.timers.includes(timer)) onFailure(actor, timer, { outcome, run });
@@ -90,8 +90,8 @@ function onFailure(actor: Receiver, timer: ActorTimer, failure: Failure): void {
   if (!isSuspended) log(at, { code: 'actor_timer_failed', ...fields, retryMs });
   if (!(isStuck || isSuspended || wasParked || attempts >= definition.attemptsMax))
     return listAsFailing(record, {
-      kind: 'timer',
-      id: name,
+      id: timerIdOf(timer),
+      timer: name,
       method,
       error: fields.detail,
       attempts,
@@ -105,8 +105,8 @@ function onFailure(actor: Receiver, timer: ActorTimer, failure: Failure): void {
 
 /** Lists a timer among the parked messages. */
 function report(record: ActorRecord, timer: ActorTimer, outcome: Outcome, parkedMs: number): Omit<ParkedRow, 'key'> {
-  const { name, method, args, firstDueMs: sentMs, failures: attempts } = timer;
-  const id = createHash('sha256').update(`${name}@${sentMs}`, 'utf16le').digest('hex').slice(0, 30);
+  const { method, args, firstDueMs: sentMs, failures: attempts } = timer;
+  const id = timerIdOf(timer);
   const parked = { message: { id, method, args, sentMs, attempts }, outcome, parkedMs, isBlocking: false };
   change(record, timer, { parkedId: id });
   park(record, parked);

@@ -35,6 +35,8 @@ export interface Incarnation {
   describe(): unknown;
   /** True only if the incarnation that gave this description can never run again. */
   hasEnded(described: unknown): boolean;
+  /** Where the incarnation that gave this description ran, for the log. */
+  osProcessOf?(described: unknown): { readonly host: string; readonly pid: number } | null;
 }
 
 export const LEASES: Selector = selectorOf('$lease', 'node');

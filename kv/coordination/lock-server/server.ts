@@ -97,6 +97,7 @@ export class LockServer
   #at!: Scheduler;
   #registers!: Registers;
   #lease!: OwnLease;
+  #incarnation!: Incarnation;
   #leases!: LeaseWatcher;
   #table!: LockTable;
   #blockedHosts!: BlockedHosts;
@@ -111,6 +112,7 @@ export class LockServer
     const record = (): LeaseRecord => ({ server: self.pid, leaseMs, incarnation: incarnation.describe() });
     this.#registers = registers;
     this.#lease = new OwnLease(registers, env, leaseTimes(leaseMs), record, this);
+    this.#incarnation = incarnation;
     this.#leases = new LeaseWatcher(registers, self, incarnation, this);
     this.#table = new LockTable(registers, env, this.#lease, this.#leases, self.signal);
     this.#blockedHosts = new BlockedHosts(this.#at, this.#table, leaseMs);
@@ -198,8 +200,10 @@ export class LockServer
     this.#table.onLeaseFailed(id);
   }
 
-  onExpiredHere({ server }: LeaseRecord): void {
-    if (server.nodeAtom !== this.self.nodeAtom) log(this.#at, { code: 'lease_expired', peer: server.node });
+  onExpiredHere({ server, incarnation }: LeaseRecord): void {
+    const { host = null, pid: osPid = null } = this.#incarnation.osProcessOf?.(incarnation) ?? {};
+    if (server.nodeAtom !== this.self.nodeAtom)
+      log(this.#at, { code: 'lease_expired', peer: server.node, host, osPid });
     this.#scheduleSweep();
   }
 

@@ -136,8 +136,8 @@ function rowsOf(at: Scheduler, { type, key }: Address): RowSource {
 
 async function errorsOf(at: Scheduler, { type, key }: Address): Promise<Map<string, string>> {
   const errors = new Map<string, string>();
-  for await (const { kind, id, error } of listFailing(channelAt(at, type).committed, key))
-    errors.set(`${kind} ${id}`, error);
+  for await (const { id, timer, error } of listFailing(channelAt(at, type).committed, key))
+    errors.set(timer === null ? `message ${id}` : `timer ${timer}`, error);
   return errors;
 }
 

@@ -52,7 +52,11 @@ const isEntry = (json: unknown): boolean => Array.isArray(json) && json.length =
 /** The conversions of JavaScript make a value out of almost any input, so each reader checks its own. */
 const READERS: Readonly<Record<string, (json: never) => unknown>> = {
   $undefined: (flag: unknown) => valid(undefined, flag === true),
-  $number: (text: string) => valid(Number(text), isText(text, /^(?:NaN|-?(?:Infinity|\d+(?:\.\d+)?(?:e[+-]?\d+)?))$/)),
+  $number: (text: string) =>
+    valid(
+      Number(text),
+      isText(text, /^(?:NaN|-?Infinity)$/) || (isText(text, /^-?\d/) && Number.isFinite(Number(text))),
+    ),
   $bigint: (text: string) => valid(BigInt(text), isText(text, /^-?\d+$/) || Number.isSafeInteger(text)),
   $date: readDate,
   $map(entries: unknown[]) {
@@ -60,7 +64,10 @@ const READERS: Readonly<Record<string, (json: never) => unknown>> = {
     return valid(map, entries.every(isEntry) && map.size === entries.length);
   },
   $set: (items: unknown[]) => new Set(items.map(fromJson)),
-  $term: (text: string) => (decodeValue(Buffer.from(text, 'base64').toString('latin1')) as [unknown])[0],
+  $term(text: string) {
+    const wrapped = decodeValue(Buffer.from(text, 'base64').toString('latin1')) as [unknown];
+    return valid(wrapped[0], Array.isArray(wrapped) && wrapped.length === 1);
+  },
 };
 
 function fromJson(json: unknown): unknown {

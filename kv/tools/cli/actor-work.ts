@@ -74,10 +74,10 @@ export async function printFailing(at: Scheduler, { json, limit, args: [only, ke
       for await (const work of listFailing(channelAt(at, type).committed, key)) yield { type, ...work };
   }
   const count = await printEach(all(), limit, (work) => {
-    const { kind, id, type, method, attempts, retryMs, error } = work;
+    const { id, timer, type, method, attempts, retryMs, error } = work;
     if (json) return JSON.stringify(work);
     const next = `${plural(attempts, 'attempt')}, next at ${timeOf(retryMs)}`;
-    return `${kind === 'timer' ? `timer ${id}` : id} ${labelOf(type, work.key, method)}, ${next}: ${error}`;
+    return `${id} ${labelOf(type, work.key, method)}${timer === null ? '' : ` (timer ${timer})`}, ${next}: ${error}`;
   });
   if (count === 0 && !json) printNotice('Nothing is failing.');
 }

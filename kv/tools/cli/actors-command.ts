@@ -9,7 +9,7 @@ import { setPaused } from '../../actors/client/logs.ts';
 import { headsOf } from '../../actors/client/stored-actors.ts';
 import type { Repair } from '../../actors/hosting/repair.ts';
 import { listParked, type ParkedMessage } from '../../actors/messages/parked.ts';
-import { EXISTS_BYTES, headIn, stateVersionOf, type Head } from '../../actors/storage/head.ts';
+import { EXISTING, EXISTS_BYTES, HAS_MESSAGES, headIn, stateVersionOf, type Head } from '../../actors/storage/head.ts';
 import { StoreError } from '../../errors.ts';
 import { decodeValue } from '../../key.ts';
 import { hostsOf, listActorTypes } from '../admin/actor-types.ts';
@@ -27,13 +27,20 @@ type Action = (at: Scheduler, command: DataCommand, address: Address) => Promise
 const json = (value: unknown): string => JSON.stringify(toJson(value));
 const refused = (message: string): CommandError => new CommandError('refused', message);
 
+const listKeys =
+  (flag: number): Action =>
+  (at, { json: isJson, after, limit }, { type, key: prefix }) =>
+    printEach(headsOf(at, type, { prefix, after }, EXISTS_BYTES, flag), limit, ([key]) =>
+      isJson ? json({ key }) : key,
+    );
+
 const ACTIONS: Readonly<Record<string, Action>> = {
   'actors types': printTypes,
   'actors groups': printGroups,
   'actors tasks': printTasks,
   'actors failing': printFailing,
-  'actors list': (at, { json: isJson, after, limit }, { type, key: prefix }) =>
-    printEach(headsOf(at, type, { prefix, after }, EXISTS_BYTES), limit, ([key]) => (isJson ? json({ key }) : key)),
+  'actors list': listKeys(EXISTING),
+  'actors waiting': listKeys(HAS_MESSAGES),
   'actors export': (at, { after, limit }, { type, key: prefix }) =>
     printEach(headsOf(at, type, { prefix, after }, Infinity), limit, ([key, head]) => {
       const stored = headIn(head) as Head;

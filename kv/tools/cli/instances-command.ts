@@ -14,6 +14,7 @@ export function runInstancesCommand(command: StatusCommand): Promise<number> {
     const instances = await askInstances(guest.node.scheduler, nonVoters);
     const problems = [
       ...waits,
+      ...(instances.length === 0 ? ['No instance is running, so messages, timers and schedules wait.'] : []),
       ...(isRestoring ? ['A restore is incomplete. If it is no longer running, run it again with the same file.'] : []),
       ...instances.flatMap(({ node, answer }) =>
         answer === null ? `${node} has a lease, but does not answer.` : answer.waits.map((wait) => `${node}: ${wait}`),

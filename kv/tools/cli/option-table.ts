@@ -287,6 +287,11 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
     tasks: { form: 'TYPE', help: 'lists the running tasks with their progress' },
     failing: { form: '[TYPE] [KEY]', help: 'lists the messages and timers that wait for a retry', options: ['limit'] },
     list: { form: 'TYPE [PREFIX]', help: 'lists the keys of the actors', options: ['after', 'limit'] },
+    waiting: {
+      form: 'TYPE [PREFIX]',
+      help: 'lists the keys of those with messages or tasks',
+      options: ['after', 'limit'],
+    },
     export: {
       form: 'TYPE [PREFIX]',
       help: 'prints the states of the actors as JSON lines',
@@ -296,7 +301,7 @@ export const ACTIONS: Readonly<Record<DataCommand['command'], Readonly<Record<st
     rows: { form: 'TYPE KEY', help: 'prints the rows of its storage', options: ['limit'] },
     call: { form: 'TYPE KEY METHOD [ARGUMENT...]', help: 'calls a method' },
     replace: { form: 'TYPE KEY JSON', help: 'replaces the state; - reads it from stdin', options: ['etag'] },
-    cancel: { form: 'TYPE KEY ID', help: 'deletes a message or task, and aborts it if it is running' },
+    cancel: { form: 'TYPE KEY ID', help: 'deletes a message, a task or a failing timer, and aborts its run' },
     destroy: { form: 'TYPE KEY', help: 'deletes the state, rows and timers', options: ['force'] },
     erase: { form: 'TYPE KEY', help: 'also deletes its messages, events and results', options: ['force'] },
     pause: { form: 'TYPE', help: 'starts no further messages, tasks and timers' },

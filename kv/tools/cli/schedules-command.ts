@@ -1,8 +1,11 @@
 /** `quorate schedules`: lists schedules with their recent outcomes, and runs, pauses or resumes one of them. */
-import { realEnv } from '../../../runtime/internal.ts';
+import { realEnv, type Scheduler } from '../../../runtime/internal.ts';
 import { cron, runAndWait } from '../../coordination/cron/cron.ts';
 import type { PastTick, ScheduleStatus } from '../../coordination/cron/status.ts';
 import { dateOf } from '../../coordination/cron/ticks.ts';
+import { listLocks } from '../../coordination/locks/query.ts';
+import { pause } from '../../waiting.ts';
+import { askInstances } from './ask-instances.ts';
 import type { SchedulesCommand } from './commands.ts';
 import { CommandError, EXIT_CODES } from './exit-codes.ts';
 import { withGuest } from './guest.ts';
@@ -11,18 +14,35 @@ import { printJson, printLines, printNotice } from './print.ts';
 const PAST_TICKS_SHOWN = 5;
 /** An idle instance starts a tick within a second, so a tick that is this late suggests that no instance is running. */
 const OVERDUE_MS = 10_000;
+const LEASE_POLL_MS = 500;
 
 export function runSchedulesCommand({ act, json, ...options }: SchedulesCommand): Promise<number> {
-  return withGuest(options, async () => {
+  return withGuest(options, async ({ node }) => {
     if (act?.kind === 'run') await runNow(act.name);
     else if (act !== undefined) await cron[act.kind](act.name);
-    const all = await cron.list();
+    const all = await listSettled(node.scheduler);
     const shown = act === undefined ? all : all.filter(({ name }) => name === act.name);
     if (json) printJson(shown);
     else if (all.length === 0) printNotice('There are no schedules.');
     else printLines(shown.flatMap(describe));
     return EXIT_CODES.ok.code;
   });
+}
+
+/** This command must watch the lease of a crashed instance for its whole duration before that lease can expire. */
+async function listSettled(at: Scheduler): Promise<ScheduleStatus[]> {
+  const runnersOf = (all: readonly ScheduleStatus[]): string[] =>
+    all.flatMap(({ running }) => running.map(({ node }) => node));
+  let all = await cron.list();
+  const reports = await askInstances(at, [...new Set(runnersOf(all))]);
+  const silent = reports.flatMap(({ node, answer }) => (answer === null ? node : []));
+  if (silent.length === 0) return all;
+  printNotice(`No answer from ${silent.join(', ')}. Waiting to see whether its lease expires.`);
+  const leasesMs = (await listLocks('cron')).flatMap(({ holders }) => holders.map(({ leaseMs }) => leaseMs));
+  const untilMs = at.env.now() + 2 * Math.max(0, ...leasesMs);
+  do all = await pause(at.env, LEASE_POLL_MS).then(() => cron.list());
+  while (at.env.now() < untilMs && runnersOf(all).some((node) => silent.includes(node)));
+  return all;
 }
 
 async function runNow(name: string): Promise<void> {

@@ -41,8 +41,9 @@ export async function observeTasks(at: Scheduler, type: string): Promise<TasksRe
 
 export function observeFailing(at: Scheduler, type: string, cursor: string): Promise<Paged<ObservedFailing>> {
   return pageAt(cursor, listFailing(channelAt(at, type).committed), (work) => {
-    const { key, kind, id, method, error, attempts, retryMs } = work;
-    return { ...nameOf(key), kind, message: id, call: `${method}()`, error, attempts, retryAtMs: retryMs };
+    const { key, id, timer, method, error, attempts, retryMs } = work;
+    const call = timer === null ? `${method}()` : `${method}() of the timer ${timer}`;
+    return { ...nameOf(key), message: id, call, error, attempts, retryAtMs: retryMs };
   });
 }
 

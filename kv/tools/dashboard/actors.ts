@@ -2,7 +2,7 @@
 import type { Scheduler } from '../../../runtime/internal.ts';
 import { isActorKey, type Address } from '../../actors/address.ts';
 import { headsOf, readHead } from '../../actors/client/stored-actors.ts';
-import { EXISTS_BYTES } from '../../actors/storage/head.ts';
+import { EXISTING, EXISTS_BYTES, HAS_MESSAGES, messagesOf } from '../../actors/storage/head.ts';
 import { decodeValue } from '../../key.ts';
 import { inspectActor, latestEvents, listRows, locateActors } from '../admin/actors.ts';
 import { toJson } from '../admin/json.ts';
@@ -28,12 +28,22 @@ export async function findActors(
   if (!isActorKey(search.find)) return { shown: [], next: null };
   const nodeOf = await locateActors(at, type);
   const { shown, next } = await searchPage(search, ({ prefix, after }) =>
-    headsOf(at, type, { prefix, after: after as string | undefined, signal }, EXISTS_BYTES),
+    headsOf(at, type, { prefix, after: after as string | undefined, signal }, EXISTS_BYTES, EXISTING | HAS_MESSAGES),
   );
   const listed = async (key: string): Promise<ListedActor> => {
-    const { state = null, timers = [] } = (await readHead(at, { type, key })) ?? {};
+    const head = await readHead(at, { type, key });
+    const { state = null, timers = [] } = head ?? {};
+    const messages = head === null ? 0 : messagesOf(head);
     const line = state === null ? null : lineOf(decodeValue(state), STATE_CHARACTERS);
-    return { type, id: keyId(key), key: describeName(key), node: nodeOf(key), state: line, timers: timers.length };
+    return {
+      type,
+      id: keyId(key),
+      key: describeName(key),
+      node: nodeOf(key),
+      state: line,
+      timers: timers.length,
+      messages,
+    };
   };
   return { shown: await Promise.all(shown.map(([key]) => listed(key as string))), next };
 }

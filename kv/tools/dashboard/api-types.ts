@@ -281,7 +281,7 @@ export interface ActorName {
 }
 
 export interface ActorMessage extends ActorName {
-  /** The id of the message, or the name of a timer. */
+  /** The id of the message or the timer. */
   readonly message: string;
   readonly call: string;
 }
@@ -298,7 +298,6 @@ export interface TasksResponse extends Listed<ObservedTask> {
 }
 
 export interface ObservedFailing extends ActorMessage {
-  readonly kind: 'message' | 'timer';
   readonly error: string;
   readonly attempts: number;
   readonly retryAtMs: number;
@@ -311,6 +310,7 @@ export interface ListedActor extends ActorName {
   /** The beginning of the committed state, or null if it is the initial one. */
   readonly state: string | null;
   readonly timers: number;
+  readonly messages: number;
 }
 
 /** A whole value. `bytes` is its stored size. */

@@ -13,6 +13,7 @@ import type {
   Action,
   Branch,
   ClusterResponse,
+  Departure,
   ObservedNode,
   ProcessResponse,
   ObservedProcess,
@@ -40,6 +41,7 @@ export class DashboardApi {
   readonly #mayAct: boolean;
   readonly #collector: Collector;
   readonly #cache: QueryCache;
+  #departures: readonly Departure[] = [];
 
   constructor(node: LocalNode, first: () => string, mayAct: boolean) {
     this.#node = node;
@@ -161,7 +163,7 @@ export class DashboardApi {
       status,
       advice,
       nodes,
-      departures: mergeDepartures(nodes),
+      departures: (this.#departures = mergeDepartures(this.#departures, nodes, status, nowAtMs)),
       mayAct: this.#mayAct,
       boundsMs: DURATIONS_MS,
     };

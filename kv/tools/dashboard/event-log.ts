@@ -14,6 +14,7 @@ import {
   type SupervisorReport,
 } from '../../../runtime/index.ts';
 import { explainReason, messageOf, subscribe } from '../../../runtime/internal.ts';
+import { isGuestName } from '../../node/instances/guest-name.ts';
 import type { NodeEvent } from './api-types.ts';
 import { describeName } from './key-ids.ts';
 
@@ -23,8 +24,6 @@ const KIND_MAX = 100;
 const TEXT_MAX = 300;
 const STACK_MAX = 12;
 const CAUSES_MAX = 4;
-/** Matches the short-lived nodes of CLI commands such as `quorate status`, whose connections are not logged. */
-const CLI_NODE = /^quorate-.+-\d+-[\da-f]+@/;
 /** These frames differ between crashes in one place. */
 const EVENT_LOOP_FRAME = /node:internal\/(?:process\/task_queues|timers)/;
 
@@ -76,10 +75,10 @@ export class EventLog {
       subscribe(longScheduleChannel, (report) => this.#onStall(report)),
     ];
     const onUp = (node: string): void => {
-      if (!CLI_NODE.test(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
+      if (!isCliNode(node)) this.add({ kind: 'up', subject: node, text: 'connected' });
     };
     const onDown = (node: string, reason: string): void => {
-      if (!CLI_NODE.test(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
+      if (!isCliNode(node)) this.add({ kind: 'down', subject: node, text: reason, isError: true });
     };
     this.#node.on('nodeup', onUp).on('nodedown', onDown);
     return () => {
@@ -128,6 +127,9 @@ export class EventLog {
     this.add({ kind: 'stall', subject: `thread ${thread}`, text, durationMs: ended ? durationMs : null });
   }
 }
+
+/** The nodes of commands such as `quorate status` come and go, which is no event. Their names depend on the mode. */
+export const isCliNode = (node: string): boolean => isGuestName(node) || /^quorate-.+-\d+-[\da-f]+@/.test(node);
 
 const cut = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text);
 

@@ -13,7 +13,8 @@ import { membersIn, type ClusterStatus } from '../../membership/status.ts';
 import { osProcessIn } from '../../node/incarnation.ts';
 import { castTerm } from '../../servers/casts.ts';
 import { isCount, isString, listOf, object, orNull, union, type Shape } from '../../servers/shape.ts';
-import type { Departure, ObservedNode, OsProcess } from './api-types.ts';
+import type { Departure, ObservedNode, OsProcess, StoreStatus } from './api-types.ts';
+import { isCliNode } from './event-log.ts';
 
 export const REPORTER_NAME = 'Quorate.Reporter';
 
@@ -87,10 +88,12 @@ export class Roster {
   }
 
   /** Called when this node has expired the lease of another, which a graceful shutdown would have released. */
-  onLeaseExpired(node: string): void {
-    const [known, departure] = [this.#present.get(node), this.#departures.get(node)];
+  onLeaseExpired(node: string, osProcess: OsProcess | null): void {
+    const known = this.#present.get(node);
     if (known?.how === 'left') known.how = 'lost';
-    if (departure?.how === 'left') this.#departures.set(node, { ...departure, how: 'lost' });
+    // The node may have crashed before this one has started.
+    if (known === undefined && !isCliNode(node))
+      this.#remember({ node, osProcess, how: 'lost', atMs: this.#node.scheduler.env.systemTime() });
   }
 
   sayGoodbye(): void {
@@ -137,12 +140,26 @@ function combine(known: Departure | undefined, other: Departure): Departure {
   return { ...known, how, osProcess: known.osProcess ?? other.osProcess };
 }
 
-/** Combines what all nodes know of each departure. An instance that answers has not left. */
-export function mergeDepartures(nodes: readonly ObservedNode[]): Departure[] {
-  const merged = new Map<string, Departure>();
+/**
+ * Combines what the dashboard and all nodes know of each departure. An instance that answers has not left. One that is
+ * disconnected has left if the store no longer lists it, even if no instance remains to say so.
+ */
+export function mergeDepartures(
+  earlier: readonly Departure[],
+  nodes: readonly ObservedNode[],
+  status: StoreStatus | null,
+  nowMs: number,
+): Departure[] {
+  const listed = [...(status?.configuration?.members.map(({ name }) => name) ?? []), ...(status?.nonVoters ?? [])];
   const answering = nodes.filter(({ failure }) => failure === null);
-  for (const one of answering.flatMap(({ report }) => report?.departures ?? []))
-    merged.set(one.node, combine(merged.get(one.node), one));
+  const unlisted = nodes.flatMap(({ node, failure, report, reportedAtMs }): Departure[] =>
+    failure === 'disconnected' && report !== null && status?.hasQuorum === true && !listed.includes(node)
+      ? [{ node, osProcess: report.osProcess, how: 'left', atMs: reportedAtMs ?? nowMs }]
+      : [],
+  );
+  const merged = new Map<string, Departure>();
+  for (const one of [...earlier, ...answering.flatMap(({ report }) => report?.departures ?? []), ...unlisted])
+    if (one.atMs > nowMs - KEPT_MS) merged.set(one.node, combine(merged.get(one.node), one));
   for (const { node } of answering) merged.delete(node);
-  return [...merged.values()].sort((a, b) => b.atMs - a.atMs);
+  return [...merged.values()].sort((a, b) => b.atMs - a.atMs).slice(0, DEPARTURES_MAX);
 }

@@ -19,28 +19,29 @@ export class DashboardService implements Observer {
   readonly #observed: Observed;
   readonly #eventLog: EventLog;
   readonly #dashboards: Set<Dashboard> = new Set();
-  /** Null until the reporter runs. A simulated node has none, because it has no host and no OS process of its own. */
-  #roster: Roster | null = null;
+  /** A simulated node has none, because it has no host and no OS process of its own. */
+  readonly #roster: Roster | null;
+  #isReporting = false;
   #status: ClusterStatus | null = null;
   #isStopped = false;
 
   constructor(observed: Observed) {
     const { node } = observed;
     this.#observed = observed;
+    this.#roster = node.scheduler.env === realEnv ? new Roster(node) : null;
     this.#eventLog = new EventLog(node, () => node.scheduler.env.systemTime());
   }
 
   async start(): Promise<void> {
     const { node, threads } = this.#observed;
-    const roster = new Roster(node);
     const reporter: ReporterArgs = {
       threads,
       eventLog: this.#eventLog,
       report: () => this.#report(),
-      onGreeting: (greeting) => roster.onGreeting(greeting),
+      onGreeting: (greeting) => this.#roster?.onGreeting(greeting),
     };
     await runProcess(node.scheduler, (self) => startReporter(self, reporter));
-    if (node.scheduler.env === realEnv) this.#roster = roster;
+    this.#isReporting = true;
     if (this.#status !== null) this.onStatus(this.#status);
   }
 
@@ -58,12 +59,14 @@ export class DashboardService implements Observer {
 
   onStatus(status: ClusterStatus): void {
     this.#status = status;
-    if (!this.#isStopped) this.#roster?.onStatus(status);
+    if (this.#isReporting && !this.#isStopped) this.#roster?.onStatus(status);
   }
 
   /** Adds a line of the node's log to the event log. */
   onLog([level, text, fields]: LogLine): void {
-    if (fields.code === 'lease_expired') this.#roster?.onLeaseExpired(String(fields['peer']));
+    const { peer, host, osPid } = fields;
+    if (fields.code === 'lease_expired')
+      this.#roster?.onLeaseExpired(String(peer), typeof host === 'string' ? { host, pid: Number(osPid) } : null);
     // Quorum changes are skipped, because the dashboard's header shows the quorum.
     if (!('hasQuorum' in fields))
       this.#eventLog.add({ kind: 'log', subject: fields.code, text, isError: level === 'error' });

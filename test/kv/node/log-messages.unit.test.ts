@@ -239,7 +239,10 @@ const tick = 'report 2030-03-01T12:00:00.000Z';
 
 const COORDINATION: Samples<CoordinationLogFields> = {
   lease_lost: [{ locks: 3, silentMs: 4400 }],
-  lease_expired: [{ peer: 'n2@db2' }],
+  lease_expired: [
+    { peer: 'n2@db2', host: 'db2', osPid: 4711 },
+    { peer: 'n2@db2', host: null, osPid: null },
+  ],
   lock_wait_stuck: [{ ...key, ...since, callSite: 'pay (orders.js:8:5)' }],
   lock_function_failed: [{ ...key, ...detail }],
   lock_holder_killed: [{ process }],

@@ -98,8 +98,10 @@ function amountOf(
     case 'cluster':
     case 'metrics':
       return [null, 0];
-    case 'actors':
-      return [null, actorTypes.problem === undefined ? (actorTypes.value?.filter(hasFailures).length ?? 0) : 0];
+    case 'actors': {
+      const types = actorTypes.problem === undefined ? (actorTypes.value ?? []) : [];
+      return [null, types.reduce((sum, { failing, parked }) => sum + failing.count + parked.count, 0)];
+    }
     case 'store': {
       if (!hasVoters(cluster)) return [null, 0];
       const buckets = new Map<string, number>();

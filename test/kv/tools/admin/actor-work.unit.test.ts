@@ -74,11 +74,12 @@ for (const method of ['fail', 'failAsTask', 'failLater'] as const) {
   test(`${method}: work that is parked, discarded or erased is no longer failing`, () =>
     onOneNode(Worker, { readOnly, attemptsMax: 2, retry: () => 5000 }, async (workers) => {
       const at = currentScheduler();
-      for (const key of ['discarded', 'erased', 'parked']) await workers.send(key)[method](99);
+      for (const key of ['discarded', 'erased', 'parked', ...(method === 'failLater' ? ['destroyed'] : [])])
+        await workers.send(key)[method](99);
       await sleep(1000);
       const { id } = (await failing()).find(({ key }) => key === 'discarded') as FailingWork;
-      if (method === 'failLater') await workers.get('discarded').remove();
-      else await repairActor(at, { type: TYPE, key: 'discarded' }, { kind: 'discard', id, by: 'test' });
+      if (method === 'failLater') await workers.get('destroyed').remove();
+      await repairActor(at, { type: TYPE, key: 'discarded' }, { kind: 'discard', id, by: 'test' });
       await workers.erase('erased');
       assert.deepEqual(
         (await failing()).map(({ key }) => key),
@@ -94,16 +95,27 @@ test('the backlogs of groups count waiting and held messages, and name the limit
   onOneNode(Worker, { group, groupRate: { limit: 1, perMs: 10_000 }, retry: () => 60_000 }, async (workers) => {
     for (const key of ['big/1', 'big/1', 'big/2', 'big/3', 'done/1']) await workers.send(key).fail(0);
     for (const times of [1, 0]) await workers.send('held/1').fail(times);
+    await workers.send('/1').work(5000);
     await sleep(1000);
     assert.deepEqual(await listGroups(currentScheduler(), TYPE), [
       { group: 'big', messages: 3, tasks: 0, throttledBy: 'groupRate' },
       { group: 'held', messages: 2, tasks: 0, throttledBy: null },
+      { group: '', messages: 1, tasks: 0, throttledBy: null },
     ]);
     const { throttledBy, waitingMessages } = await typeStatus(currentScheduler(), TYPE);
-    assert.deepEqual([throttledBy, waitingMessages.count], [['groupRate'], 5]);
+    assert.deepEqual([throttledBy, waitingMessages.count], [['groupRate'], 6]);
     await sleep(120_000);
     assert.deepEqual((await typeStatus(currentScheduler(), TYPE)).throttledBy, []);
     assert.equal((await countByLetter())['g'], undefined);
+  }));
+
+test('without limits, the actors without a group have a backlog too', () =>
+  onOneNode(Worker, { group }, async (workers) => {
+    await workers.send('/1').work(5000);
+    await sleep(1000);
+    assert.deepEqual(await listGroups(currentScheduler(), TYPE), [
+      { group: '', messages: 1, tasks: 0, throttledBy: null },
+    ]);
   }));
 
 test('all hosts report their shards and running work, and a silent one is named', () =>

@@ -38,6 +38,8 @@ test('what would lose data is refused', () => {
     '{"$undefined":false}',
     '{"$map":[[1,2],[1,3]]}',
     '{"$map":[[1,2,3]]}',
+    '{"$number":"1e999"}',
+    '{"$term":"bQAAAAJrMA"}',
     '{"$set":3}',
     '{"$term":"x"}',
   ])

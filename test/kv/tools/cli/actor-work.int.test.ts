@@ -26,6 +26,7 @@ test('the command lists shards, groups, running tasks and failures, and cancels 
     await actors('groups', 'export'),
     'acme: 0 messages, 3 tasks, throttled by groupConcurrency\nzeta: 0 messages, 1 task\n',
   );
+  assert.equal(await actors('waiting', 'export', 'acme/'), 'acme/1\nacme/2\nacme/3\n');
   assert.match(await actors('failing'), /^\w+ mail\("bert"\)\.deliver.*, next at \S+: the mailbox of bert is full/);
   const [, id = ''] = /^(\w+) export\("zeta\/1"\)\.run.*: \{ rows: 42 \}$/m.exec(await actors('tasks', 'export')) ?? [];
   assert.match(await actors('show', 'export', 'zeta/1'), /\(running\): run \[\], progress: \{"rows":42\}/);

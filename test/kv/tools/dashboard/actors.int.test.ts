@@ -53,7 +53,7 @@ async function checkListing(quorate: Quorate): Promise<void> {
     const { node } = await quorate.node.run(() => notes.pid('anna'));
     return (listed = await first('note'))?.node === node;
   });
-  const anna = { type: 'note', id: keyId('anna'), key: 'anna', state: "{ text: 'hello' }", timers: 1 };
+  const anna = { type: 'note', id: keyId('anna'), key: 'anna', state: "{ text: 'hello' }", timers: 1, messages: 0 };
   assert.deepEqual(listed, { ...anna, node: listed?.node });
   const detail = await ask<ObservedActor>(`actor?type=draft&id=${keyId('long')}`);
   assert.ok(detail.state?.fullText.includes(long));

@@ -7,7 +7,17 @@ import { isDown } from '../../../../runtime/index.ts';
 import { GenServer, Next } from '../../../../supervisors/index.ts';
 
 export type Op =
-  'ready' | 'observe' | 'hold' | 'release' | 'runJob' | 'crashTwice' | 'flood' | 'openAccount' | 'mail' | 'export';
+  | 'ready'
+  | 'stop'
+  | 'observe'
+  | 'hold'
+  | 'release'
+  | 'runJob'
+  | 'crashTwice'
+  | 'flood'
+  | 'openAccount'
+  | 'mail'
+  | 'export';
 
 const refusal = (): Error => new Error('the printer refuses');
 
@@ -72,6 +82,7 @@ const COMMANDS: Readonly<Record<Op, () => unknown>> = {
       const hold = (): Promise<void> => new Promise((resolve) => (onHeld(), (release = resolve)));
       withLock('invoices', hold).catch(() => undefined);
     }),
+  stop: () => quorate.stop(),
   release: () => release(),
   runJob: () =>
     new Promise<void>((onStarted) => {

@@ -134,6 +134,7 @@ const CHECKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
       async () =>
         (await shards()).filter((count) => count > 0).length === 3 && (await shards()).reduce((a, b) => a + b) === 256,
     );
+    await card('Actors').getByRole('link', { name: 'acme/3' }).waitFor();
     const task = row(card('Running tasks'), 'zeta/1');
     await task.getByText('{ rows: 42 }').waitFor();
     await task.getByRole('button', { name: 'Cancel' }).click();

@@ -46,7 +46,7 @@ export function Types({
           className: 'right wide',
           cell: fromHosts(({ oldestMessageMs }) => (oldestMessageMs === 0 ? '–' : duration(oldestMessageMs))),
         },
-        { title: 'Tasks', className: 'right wide', cell: ({ tasks }) => (tasks === 0 ? '–' : count(tasks)) },
+        { title: 'Tasks', className: 'right', cell: ({ tasks }) => (tasks === 0 ? '–' : count(tasks)) },
         { title: 'Failing', className: 'right', cell: ({ failing }) => failures(failing) },
         { title: 'Parked', className: 'right', cell: ({ parked }) => failures(parked) },
         { title: 'Runs per second', className: 'wide', cell: ({ type }) => <Rate type={type} /> },

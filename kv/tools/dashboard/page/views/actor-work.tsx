@@ -58,7 +58,7 @@ export function Failing({ type }: TypeProps): JSX.Element {
     {
       title: '',
       className: 'right',
-      cell: (one) => (one.kind === 'timer' ? `timer ${one.message}` : <Cancel type={type} of={one} />),
+      cell: (one) => <Cancel type={type} of={one} />,
     },
   ];
   return (
@@ -167,7 +167,7 @@ export function Groups({ type }: TypeProps): JSX.Element {
             {total === 0 ? (
               <Empty>No group has a backlog.</Empty>
             ) : (
-              <Table rows={shown} keyOf={({ group }) => group} columns={columns} />
+              <Table rows={shown} keyOf={({ group }) => group} columns={columns} isStacked />
             )}
             {total > shown.length && <Truncated>These are the largest of {count(total)} groups.</Truncated>}
           </>

@@ -50,7 +50,7 @@ function Actors({ type }: { readonly type: string }): JSX.Element {
         {(page) => (
           <>
             {page.shown.length === 0 && page.next === null && (
-              <NoMatch what="actor">No actor of this type has a state or a timer.</NoMatch>
+              <NoMatch what="actor">No actor of this type has a state, a timer or a message.</NoMatch>
             )}
             {page.shown.length > 0 && (
               <Table
@@ -65,7 +65,16 @@ function Actors({ type }: { readonly type: string }): JSX.Element {
                     className: 'mono long wide',
                     cell: ({ state }) => state ?? <span class="soft">initial</span>,
                   },
-                  { title: 'Timers', className: 'right', cell: ({ timers }) => timers || <span class="soft">–</span> },
+                  {
+                    title: 'Messages',
+                    className: 'right',
+                    cell: ({ messages }) => messages || <span class="soft">–</span>,
+                  },
+                  {
+                    title: 'Timers',
+                    className: 'right wide',
+                    cell: ({ timers }) => timers || <span class="soft">–</span>,
+                  },
                 ]}
               />
             )}

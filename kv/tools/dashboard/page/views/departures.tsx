@@ -28,7 +28,7 @@ export function Departures(): JSX.Element | null {
           { title: 'Instance', className: 'name', cell: ({ node }) => <span title={node}>{short(node)}</span> },
           { title: 'OS process', className: 'long', cell: ({ osProcess }) => describeOsProcess(osProcess) },
           { title: 'How', cell: ({ how }) => <Pill health={HOW[how][1]}>{HOW[how][0]}</Pill> },
-          { title: 'When', className: 'wide', cell: ({ atMs }) => `${duration(cluster.nowAtMs - atMs)} ago` },
+          { title: 'Noticed', className: 'wide', cell: ({ atMs }) => `${duration(cluster.nowAtMs - atMs)} ago` },
           {
             title: 'Its work',
             className: 'long',
