@@ -91,7 +91,8 @@ The callers share one OS process, unless a row names three instances. With three
 "In process" means a library, which talks to its disk or database directly.
 The figures of workerd and Restate also include an HTTP request for each call.`;
 
-const QUEUE_METHOD = `64 callers enqueue jobs for 1,000 keys, in the OS process of the only worker. Each job has its own call, which returns when the job is synced.
+const QUEUE_METHOD = `64 callers enqueue jobs for 1,000 keys, in the OS process of the only worker.
+Each job has its own call, which returns when the job is synced.
 The bulk calls of the queues would be faster. All systems except BullMQ start the jobs of a key in order, and the run checks that order.
 A job of quorate is a message to an actor, which also changes its durable state. The other handlers store nothing.`;
 
