@@ -133,7 +133,7 @@ ${compareNodes(results)}
 ![Speed of quorate relative to each of the other systems](results.svg)
 
 The figures come from one run on ${results.date} (${results.processor}) with ${results.versions.join(', ')}.
-${formatFooter(results, 'Each figure comes from one pass of several seconds, including the warm-up.').join('\n')}
+${describeRun(results)}
 
 ${sections.join('')}## Where quorate loses
 
@@ -221,4 +221,11 @@ function rowLoss({ label, peers }: RowResult): string[] {
 function formatTable([header = [], ...rows]: readonly (readonly string[])[]): string {
   const alignment = header.map((_, column) => (column === 0 ? '-' : '-:'));
   return [header, alignment, ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+}
+
+/** The pass on the other Node.js version comes first, so only the load before that pass is not the run's own. */
+function describeRun(results: Results): string {
+  const { loadBefore } = results.beside ?? results;
+  const legend = 'Each figure comes from one pass of several seconds, including the warm-up.';
+  return formatFooter({ ...results, loadBefore }, legend).join('\n');
 }
